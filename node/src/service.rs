@@ -262,6 +262,7 @@ impl Service {
             member: Some(me.member),
             lifecycle: self.consensus.lifecycle(),
             broken: None,
+            copy: None,
             version: env!("CARGO_PKG_VERSION").to_owned(),
             name: self.name.to_string(),
         }

@@ -50,6 +50,8 @@ pub mod path {
     pub const RECOVERY: &str = "/v1/admin/recovery";
     /// Makes this node's data the whole group.
     pub const RECOVER: &str = "/v1/admin/recover";
+    /// Turns a copied data directory into a new cluster.
+    pub const FORK: &str = "/v1/admin/fork";
     /// preStop: hand over leadership, turn unready, say when it is safe to stop.
     pub const PREPARE_STOP: &str = "/v1/admin/prepare-stop";
 }
@@ -175,6 +177,17 @@ pub struct Recover {
     /// The last entry of its log: whatever others acknowledged behind it is given up. Another
     /// number than the log's is refused.
     pub accept_loss_after: u64,
+}
+
+/// Turns a copied data directory into the only member of a new cluster. The node exits after
+/// responding and serves the new cluster from its next start. Safe to retry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Fork {
+    /// The addressed member; any other member refuses.
+    pub member: MemberId,
+    /// Id of the new cluster. It must differ from the source's id.
+    pub cluster: ClusterId,
 }
 
 /// What a recovery on a node would keep and lose.
@@ -318,4 +331,12 @@ pub trait AdminApi: Send + Sync {
     async fn release_app(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError>;
     /// Makes a bundle active.
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError>;
+    /// Turns a copied data directory into a new cluster. The default keeps implementations
+    /// without this call compiling, and reports that they lack it.
+    async fn fork(&self, at: &Endpoint, _call: &Fork) -> Result<Done, AdminError> {
+        Err(AdminError::Unreachable {
+            endpoint: at.0.clone(),
+            why: "this admin client does not support forking".to_owned(),
+        })
+    }
 }

@@ -39,10 +39,34 @@ pub struct Identity {
     /// Why the directory is `broken`, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broken: Option<String>,
+    /// Set when the directory is `broken` only because it is a copy from another address.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopiedData>,
     /// Version of the program.
     pub version: String,
     /// The name the node was started under (the pod's name in Kubernetes).
     pub name: String,
+}
+
+/// An intact data directory that belongs to a member at another address.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CopiedData {
+    /// Peer address of the member that wrote the directory.
+    pub source_address: String,
+    /// The last log entry. Among copies of one group, the greatest is the most complete.
+    pub last_log: LogEnd,
+}
+
+/// Position of a log's last entry, in Raft order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LogEnd {
+    /// Term of the entry.
+    pub term: u64,
+    /// The leader that wrote it.
+    pub leader: MemberId,
+    /// Index of the entry.
+    pub index: u64,
 }
 
 /// Role in the Raft group.

@@ -6,7 +6,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence,
+        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, path,
     },
     report::{Identity, Report},
@@ -186,6 +186,9 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
     }
     async fn release_app(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError> {
         tell(self, at, path::RELEASE_APP, Patience::Change, fence).await
+    }
+    async fn fork(&self, at: &Endpoint, call: &Fork) -> Result<Done, AdminError> {
+        tell(self, at, path::FORK, Patience::Change, call).await
     }
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         tell(self, at, path::DEPLOY, Patience::Long, call).await

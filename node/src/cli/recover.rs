@@ -123,6 +123,7 @@ mod tests {
                 member: Some(MemberId(7)),
                 lifecycle: Lifecycle::Member,
                 broken: None,
+                copy: None,
                 version: "0".into(),
                 name: "db-g0-1".into(),
             },

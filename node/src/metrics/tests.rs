@@ -45,6 +45,7 @@ fn report() -> Report {
             member: Some(MemberId(1)),
             lifecycle: Lifecycle::Member,
             broken: None,
+            copy: None,
             version: "0.1.0".into(),
             name: "n".into(),
         },

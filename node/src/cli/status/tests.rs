@@ -15,6 +15,7 @@ fn report(member: u64, role: Role) -> Report {
             member: Some(MemberId(member)),
             lifecycle: Lifecycle::Member,
             broken: None,
+            copy: None,
             version: "0.1.0".into(),
             name: format!("db-{member}"),
         },

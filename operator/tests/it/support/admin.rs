@@ -352,6 +352,7 @@ fn identity(node: &Node, address: &str, member: bool) -> Identity {
         group: GroupId(0),
         member: (!node.broken).then_some(node.member),
         lifecycle,
+        copy: None,
         broken: node
             .broken
             .then(|| "a page has a wrong checksum".to_owned()),

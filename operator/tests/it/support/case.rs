@@ -129,6 +129,7 @@ impl Case {
                     Lifecycle::Uninitialized
                 },
                 broken: None,
+                copy: None,
                 version: "0.1.0".to_owned(),
                 name: format!("orders-g0-{ordinal}"),
             },
