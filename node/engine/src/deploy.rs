@@ -16,6 +16,20 @@ pub(crate) use build::Step;
 pub use build::{Build, FailedBuild, failed, pending};
 pub use compare::{Difference, Impact, compare};
 pub use page::{Evaluated, Hopeless, Page, PageEnd, PageError, PageTask, page};
+#[cfg(feature = "planted")]
+pub use planted::Planted;
+
+/// Whether a test has injected the named bug. Constant `false` without the `planted` feature.
+macro_rules! is_planted {
+    ($deployment:expr, $bug:ident) => {{
+        #[cfg(feature = "planted")]
+        let injected = $deployment.has($crate::deploy::Planted::$bug);
+        #[cfg(not(feature = "planted"))]
+        let injected = false;
+        injected
+    }};
+}
+pub(crate) use is_planted;
 
 /// A bundle made active, ready to be run.
 #[derive(Debug, Clone)]
@@ -33,25 +47,9 @@ pub struct Deployment {
     pub index_names: BTreeMap<String, String>,
     /// Which cells are its own.
     pub generation: Generation,
+    #[cfg(feature = "planted")]
     #[doc(hidden)]
     pub planted: Option<Planted>,
-}
-
-/// A mistake that the engine makes on purpose, for tests that must find it. Nothing but a
-/// test sets one.
-#[doc(hidden)]
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Planted {
-    /// The reader record of one cell for another is not written.
-    UnwrittenReader,
-    /// Readers of a cell whose height changes keep theirs.
-    StaleHeight,
-    /// Windows over several values of an index's first field are not told of writes.
-    IgnoredWindow,
-    /// Cells that nobody needs stay.
-    KeptCell,
-    /// What is read of stored cells is not noted.
-    StaleCertificate,
 }
 
 impl Deployment {
@@ -64,13 +62,9 @@ impl Deployment {
             revision: Revision(0),
             index_names: BTreeMap::new(),
             generation: Generation::default(),
+            #[cfg(feature = "planted")]
             planted: None,
         }
-    }
-
-    /// Whether tests planted this mistake.
-    pub(crate) fn has(&self, planted: Planted) -> bool {
-        self.planted == Some(planted)
     }
 
     /// The name under which an index is stored.
@@ -208,6 +202,8 @@ mod compare;
 mod diff;
 mod page;
 mod plan;
+#[cfg(feature = "planted")]
+mod planted;
 mod record;
 mod sweep;
 #[cfg(test)]

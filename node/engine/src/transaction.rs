@@ -9,7 +9,7 @@ use flower_api::{manifest::Table, plain};
 use crate::{
     codec,
     cursor::Cursor,
-    deploy::{Deployment, Planted},
+    deploy::{Deployment, is_planted},
     derived::{Aside, Building, Graph, IndexName},
     error::ViewError,
     js::CallError,
@@ -183,7 +183,7 @@ impl Transaction {
             None => {
                 let cell =
                     space == Space::Cells || space == Space::Data && !key.ends_with(ROW_TAIL);
-                if !(cell && self.deployment.has(Planted::StaleCertificate)) {
+                if !(cell && is_planted!(self.deployment, StaleCertificate)) {
                     self.reads.record(space, key);
                 }
                 self.view.get(space, key)?

@@ -109,6 +109,7 @@ pub(super) fn read_bundle(
         manifest: stored.manifest,
         index_names: stored.index_names,
         generation: stored.generation,
+        #[cfg(feature = "planted")]
         planted: None,
         revision: Revision(u64::from_be_bytes(*revision)),
     })))

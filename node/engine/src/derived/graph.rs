@@ -13,7 +13,7 @@ use super::{
     target::{self, IndexName},
 };
 use crate::{
-    deploy::Planted,
+    deploy::is_planted,
     error::ViewError,
     js::CallError,
     key::Space,
@@ -320,7 +320,7 @@ impl Transaction {
     /// Removes the cells that lost their last reader or root, and what only they read.
     pub(super) fn collect(&mut self) -> Result<()> {
         while let Some(id) = self.graph.doubtful.pop_first() {
-            if !self.deployment.has(Planted::KeptCell) && !self.is_needed(&id)? {
+            if !is_planted!(self.deployment, KeptCell) && !self.is_needed(&id)? {
                 self.remove(&id)?;
             }
         }
@@ -351,7 +351,7 @@ impl Transaction {
                 self.graph.doubtful.insert(cell);
             }
         }
-        let unwritten = self.deployment.has(Planted::UnwrittenReader);
+        let unwritten = is_planted!(self.deployment, UnwrittenReader);
         for target in after.difference(&before) {
             if unwritten && target::as_cell(target).is_some() {
                 continue;

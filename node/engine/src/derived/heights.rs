@@ -7,7 +7,7 @@ use flower_api::limits;
 
 use super::{cell::CellId, target};
 use crate::{
-    deploy::Planted,
+    deploy::is_planted,
     problem,
     transaction::{Result, Transaction},
 };
@@ -63,7 +63,7 @@ impl Transaction {
     /// settled. Until then a cell that is not dirty is still higher than the records of all that
     /// it reads, which is how `dirty_below` finds its way.
     pub(super) fn raise_readers(&mut self, id: &CellId, old: u8) -> Result<()> {
-        if self.deployment.has(Planted::StaleHeight) {
+        if is_planted!(self.deployment, StaleHeight) {
             return Ok(());
         }
         let mut waiting = BTreeSet::from([(self.height(id), old, id.clone())]);

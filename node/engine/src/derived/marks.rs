@@ -10,7 +10,7 @@ use super::{
     target::{self, IndexName},
 };
 use crate::{
-    deploy::Planted,
+    deploy::is_planted,
     key::Space,
     range::KeyRange,
     transaction::{Result, Transaction},
@@ -59,7 +59,7 @@ impl Transaction {
                 entries.insert(key[left_out..].to_vec());
             }
         }
-        if self.deployment.has(Planted::IgnoredWindow) {
+        if is_planted!(self.deployment, IgnoredWindow) {
             spanning.clear();
         }
         for (prefix, entries) in spanning {
