@@ -18,6 +18,7 @@ mod explain;
 mod export;
 mod failure;
 mod footprint;
+mod fork;
 mod import;
 pub(crate) mod print;
 mod progress;
@@ -102,6 +103,12 @@ enum Command {
     /// advanced of the nodes that are left, and only when the others cannot come back: what they
     /// alone held is lost, and their data never takes part again.
     Recover(recover::RecoverArgs),
+    /// Turn a copied data directory into an independent cluster.
+    ///
+    /// A node that starts on data from another address contacts no peer. Run this on one such
+    /// node: it takes a new cluster id, exits, and is the only member from its next start. On
+    /// Kubernetes, set the flowerdb.dev/fork annotation instead.
+    Fork(StatusArgs),
     /// Measures memory, disk and time with the program `flower-bench`, which is not shipped.
     Bench(bench::BenchArgs),
     /// Prints completions for a shell.
@@ -170,6 +177,7 @@ pub fn run() -> ExitCode {
         Command::Status(args) => block_on(status::status(args.at, output)),
         Command::Footprint(args) => block_on(footprint::footprint(args.at, output)),
         Command::Recover(args) => block_on(recover::recover(args, output)),
+        Command::Fork(args) => block_on(fork::fork(args.at, output)),
         Command::PrepareStop(args) => block_on(deploy::prepare_stop(args.at, output)),
     };
     match done {

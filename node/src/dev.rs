@@ -144,9 +144,10 @@ async fn session(args: &DevArgs, prepared: Prepared, kept: bool, say: &Say) -> R
     let limits = prepared.config.limits;
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
     // A person who starts it twice wants to know at once.
-    let parts = parts(prepared, Duration::ZERO)
+    let mut parts = parts(prepared, Duration::ZERO)
         .await
         .map_err(|e| e.to_string())?;
+    parts.node.consensus.standalone = true;
     let tasks = parts.env.tasks.clone();
     let running = Running::start(parts).await.map_err(|e| e.to_string())?;
     let admin = Endpoint(format!("http://127.0.0.1:{}", ports.admin));
@@ -267,9 +268,7 @@ impl Dev {
             }
             (Lifecycle::Broken, _) => {
                 let why = report.identity.broken.unwrap_or_default();
-                return Err(format!(
-                    "the data cannot be read: {why}; use another folder with --data"
-                ));
+                return Err(format!("cannot use the --data directory: {why}"));
             }
             _ => {}
         }

@@ -15,7 +15,7 @@ use flower_store::{
 use rand::RngCore;
 
 use crate::{
-    consensus::{self, Consensus, ConsensusSettings, Me, Note, Persist},
+    consensus::{self, Consensus, ConsensusSettings, Copied, Me, Note, Persist, Placement},
     env::{Env, Fatal, LaneId},
 };
 
@@ -43,6 +43,7 @@ pub struct Node {
 /// a cluster.
 enum Stage {
     Running(Consensus),
+    Copied(Arc<Copied>),
     Broken {
         why: String,
         identity: Option<flower_store::Identity>,
@@ -63,19 +64,10 @@ impl Node {
             false => MemberId(env.seeds.child("member id").rng().next_u64()),
             true => named(&settings.name),
         };
-        let opened = match open_directory(env, settings.directory, mint).await? {
-            Opened::Member(open) => {
-                let secrets = &*settings.consensus.secrets;
-                Opened::Member(consensus::carry_out(env, secrets, open).await?)
-            }
-            opened => opened,
-        };
-        let stage = match opened {
-            Opened::Fresh(open) | Opened::Member(open) => {
-                Stage::Running(start(env, &settings, open).await?)
-            }
+        let stage = match open_directory(env, settings.directory, mint).await? {
+            Opened::Fresh(open) | Opened::Member(open) => join(env, &settings, open).await?,
             Opened::Broken { why, identity } => {
-                tracing::error!(%why, "the data directory is broken; this node takes no part");
+                tracing::error!(%why, "the data directory is unusable; this node stays out of the group");
                 Stage::Broken {
                     why,
                     identity,
@@ -93,7 +85,7 @@ impl Node {
     pub fn consensus(&self) -> Option<&Consensus> {
         match &self.stage {
             Stage::Running(consensus) => Some(consensus),
-            Stage::Broken { .. } => None,
+            Stage::Broken { .. } | Stage::Copied(_) => None,
         }
     }
 
@@ -101,7 +93,16 @@ impl Node {
     pub fn broken(&self) -> Option<&str> {
         match &self.stage {
             Stage::Running(_) => None,
+            Stage::Copied(copied) => Some(&copied.why),
             Stage::Broken { why, .. } => Some(why),
+        }
+    }
+
+    /// The data directory, if it is a copy that waits to be forked.
+    pub(crate) fn copied(&self) -> Option<&Arc<Copied>> {
+        match &self.stage {
+            Stage::Copied(copied) => Some(copied),
+            _ => None,
         }
     }
 
@@ -117,6 +118,16 @@ impl Node {
                 lifecycle: consensus.lifecycle(),
                 broken: None,
                 copy: None,
+                version,
+                name,
+            },
+            Stage::Copied(copied) => Identity {
+                cluster: copied.identity.cluster.clone(),
+                group: copied.identity.group,
+                member: Some(copied.identity.member),
+                lifecycle: Lifecycle::Broken,
+                broken: Some(copied.why.clone()),
+                copy: Some(copied.data.clone()),
                 version,
                 name,
             },
@@ -150,6 +161,22 @@ async fn open_directory(env: &Env, settings: DirSettings, mint: MemberId) -> Res
     env.run_on(LaneId::State, open)
         .await
         .map_err(|e| Fatal::new(e.to_string()))?
+}
+
+/// Starts consensus unless the directory is a copy. That check comes first, because even a
+/// pending recovery contacts the stored peer addresses.
+async fn join(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Stage, Fatal> {
+    let mut open = match consensus::locate(env, &settings.consensus, open).await? {
+        Placement::Original(open) => *open,
+        Placement::Copied(copied) => {
+            tracing::error!(why = %copied.why, "the data directory is a copy");
+            return Ok(Stage::Copied(copied));
+        }
+    };
+    if open.dir.identity().cluster.is_some() {
+        open = consensus::carry_out(env, &*settings.consensus.secrets, open).await?;
+    }
+    Ok(Stage::Running(start(env, settings, open).await?))
 }
 
 async fn start(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Consensus, Fatal> {

@@ -78,6 +78,9 @@ impl Running {
             let (serve, plan) = (parts.serve, parts.plan);
             Service::start(env, consensus, serve, &name, metrics, meter, plan)
         });
+        if let Some(copied) = node.copied() {
+            front.allow_fork(copied.clone());
+        }
         match &service {
             Some(service) => front.run(service.clone()),
             None => front.break_down(node.identity()),

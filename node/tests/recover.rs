@@ -78,7 +78,10 @@ fn a_survivor_becomes_the_group_and_those_given_up_never_take_part_again() {
 
     // Another number than the one that was shown is no acknowledgement.
     let (code, told) = recover(&nodes[survivor], Some(last + 1));
-    assert!(code == 3 && told.contains("look again"), "{code}: {told}");
+    assert!(
+        code == 3 && told.contains("what would be lost"),
+        "{code}: {told}"
+    );
     let (code, told) = recover(&nodes[survivor], Some(last));
     assert!(code == 0 && told.contains("accepted"), "{code}: {told}");
     assert_eq!(

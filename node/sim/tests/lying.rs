@@ -58,8 +58,8 @@ fn found_out(world: &mut World, host: &str) -> Option<String> {
 fn kind(why: Option<&str>) -> &'static str {
     match why {
         None => "it kept everything",
-        Some(why) if why.contains("had told its leader") => "told by the leader",
-        Some(why) if why.contains("it lost what it had made durable") => "state ahead of the log",
+        Some(why) if why.contains("acknowledged the log up to") => "told by the leader",
+        Some(why) if why.contains("synced writes were lost") => "state ahead of the log",
         Some(_) => "damaged files",
     }
 }

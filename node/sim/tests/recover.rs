@@ -243,11 +243,11 @@ fn the_further_one(seed: u64) {
             why.is_some(),
             "the one that is behind would be recovered: {survey:?}"
         );
-        why.is_some_and(|why| why.contains("is further"))
+        why.is_some_and(|why| why.contains("is ahead"))
     };
     let refused = try_to_recover(&mut world, &behind, is_further).unwrap_err();
     assert_eq!(refused.code(), Some(code::UNSAFE), "{refused}");
-    assert!(refused.to_string().contains("is further"), "{refused}");
+    assert!(refused.to_string().contains("is ahead"), "{refused}");
 
     recover(&mut world, &further);
     ends_and_starts(&mut world, &further);

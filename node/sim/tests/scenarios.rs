@@ -322,7 +322,10 @@ fn a_build_ends_while_there_is_room_for_mutations() {
         let mut stage = Stage::new(seed);
         stage.write(&hosts(), 1..=20);
         let leader = stage.leader();
-        for (free_mib, expected) in [(100, "too little free to build"), (40, "storage-full")] {
+        for (free_mib, expected) in [
+            (100, "too little free space for the backfill"),
+            (40, "storage-full"),
+        ] {
             for host in HOSTS {
                 let disk = &stage.world.places[host].disk;
                 disk.set_capacity(disk.used() + (free_mib << 20));

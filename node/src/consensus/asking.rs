@@ -38,7 +38,7 @@ pub(super) async fn ask(
         }
         Some(Err(error)) => Ok(Response::Failed(error.to_string())),
         None => Ok(Response::Failed(format!(
-            "it took the connection and said nothing for {CONNECT_LIMIT:?}"
+            "it accepted the connection but did not respond within {CONNECT_LIMIT:?}"
         ))),
     }
 }

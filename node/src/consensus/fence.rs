@@ -73,7 +73,7 @@ impl Fences {
 
     /// Asks until there is an answer or `deadline` comes.
     pub(crate) async fn fence(&self, deadline: Mono) -> Result<Fence, FenceError> {
-        let mut why: Arc<str> = "none was asked".into();
+        let mut why: Arc<str> = "no request was sent".into();
         while self.0.env.clock.mono() < deadline {
             match self.0.env.until(deadline, self.join()).await {
                 Some(Ok(fence)) => return Ok(fence),
@@ -100,7 +100,7 @@ impl Fences {
         }
         answer
             .await
-            .unwrap_or_else(|_| Err("the node stops".into()))
+            .unwrap_or_else(|_| Err("the node is stopping".into()))
     }
 }
 
@@ -118,7 +118,7 @@ impl Shared {
             };
             let answer = match self.env.within(ASK_LIMIT, self.ask()).await {
                 Some(answer) => answer,
-                None => Err(format!("no answer within {ASK_LIMIT:?}").into()),
+                None => Err(format!("no response within {ASK_LIMIT:?}").into()),
             };
             for sharer in sharers {
                 let _ = sharer.send(answer.clone());
@@ -159,7 +159,7 @@ impl Shared {
         match asked {
             Ok(Response::Fence(index)) => Ok(Fence { index, led: None }),
             Ok(Response::Failed(why)) => Err(why.into()),
-            Ok(other) => Err(format!("an answer to another question: {other:?}").into()),
+            Ok(other) => Err(format!("unexpected response: {other:?}").into()),
             Err(error) => Err(error.to_string().into()),
         }
     }

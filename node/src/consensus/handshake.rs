@@ -100,17 +100,17 @@ pub(crate) struct Welcome {
 pub(crate) enum Refusal {
     #[error("the peer does not share a token with this node (key 'peer' of the auth secret)")]
     Secret,
-    #[error("the data directory there is member {0} now; the one that was meant is gone")]
+    #[error("that address now belongs to member {0}; the expected member is gone")]
     Member(MemberId),
-    #[error("the member there belongs to cluster {0}")]
+    #[error("the peer belongs to cluster {0}")]
     Cluster(ClusterId),
-    #[error("the member there belongs to group {0}")]
+    #[error("the peer belongs to group {0}")]
     Group(GroupId),
-    #[error("the member there cannot take part: {0}")]
+    #[error("the peer cannot participate: {0}")]
     State(String),
     #[error(
-        "{} speaks peer protocol {dialler}, the node that it addressed speaks {acceptor}: all \
-         nodes of a group must run the same protocol; give them all the same version",
+        "{} speaks peer protocol {dialler}, but its peer speaks {acceptor}; run the same \
+         version on all nodes of the group",
         named(*sender)
     )]
     Protocol {
@@ -121,16 +121,18 @@ pub(crate) enum Refusal {
     },
     #[error("{}", another_life(*.0))]
     OtherLife(Option<Recovery>),
-    #[error("the data there is of the group's life before {0}, and takes no part any more")]
+    #[error("the peer's data predates {0} and can no longer be used")]
     Outlived(Recovery),
 }
 
 fn another_life(recovery: Option<Recovery>) -> String {
     match recovery {
         Some(recovery) => {
-            format!("the member there is of the group's life since {recovery}, and not of this one")
+            format!(
+                "the peer belongs to the group as rebuilt by {recovery}, and this node does not"
+            )
         }
-        None => "the member there knows no recovery of the group".to_owned(),
+        None => "the peer's data predates the group's recovery".to_owned(),
     }
 }
 
@@ -196,7 +198,7 @@ pub(crate) enum HandshakeError {
     #[error("refused: {0}")]
     Refused(Refusal),
     /// The other side could not prove the secret.
-    #[error("the other side does not know the peer secret")]
+    #[error("the peer does not have the peer token")]
     Impostor,
     /// The connection failed or the other side speaks another protocol.
     #[error("{0}")]
@@ -218,8 +220,8 @@ pub(crate) async fn dial(
         // Builds that know no protocol numbers end the connection when they read a greeting.
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             let why = format!(
-                "{error} instead of answering the greeting of peer protocol {PROTOCOL}; it may \
-                 run another version, and all nodes of a group must run the same protocol"
+                "{error} during the handshake for peer protocol {PROTOCOL}; check that all \
+                 nodes of the group run compatible versions"
             );
             return Err(bad_data(why).into());
         }
@@ -302,7 +304,7 @@ async fn next<T: serde::de::DeserializeOwned>(
 ) -> io::Result<T> {
     match read_frame(stream, MAX_FRAME).await? {
         Some((_, body)) => decode(&body),
-        None => Err(bad_data("the other side closed the connection")),
+        None => Err(bad_data("the peer closed the connection")),
     }
 }
 
@@ -370,10 +372,7 @@ mod tests {
                     "{why}"
                 );
                 assert!(why.contains(&format!("speaks {PROTOCOL}:")), "{why}");
-                assert!(
-                    why.contains("all nodes of a group must run the same protocol"),
-                    "{why}"
-                );
+                assert!(why.contains("all nodes of the group"), "{why}");
             }
         }
     }

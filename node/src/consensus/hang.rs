@@ -53,11 +53,11 @@ pub(super) async fn watch(consensus: Consensus) -> Result<(), Fatal> {
         }
         if looks >= ENDS {
             return Err(Fatal::new(
-                "the log has not been flushed for more than a minute: its volume neither answers nor \
-                 fails; look at the disk",
+                "the log has not been flushed for more than a minute because the volume is \
+                 unresponsive; check the disk",
             ));
         }
-        tracing::warn!("the volume does not answer: another member is to lead");
+        tracing::warn!("the volume is unresponsive; giving up leadership");
         tokio::select! {
             biased;
             () = env.tasks.stopping() => return Ok(()),

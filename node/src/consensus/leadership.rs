@@ -108,9 +108,10 @@ impl Follower {
                 .get_node(&self.me.member.0)
                 .is_some()
             {
-                self.me.admit().await.map_err(|error| {
-                    Fatal::new(format!("its membership cannot be remembered: {error}"))
-                })?;
+                self.me
+                    .admit()
+                    .await
+                    .map_err(|error| Fatal::new(format!("cannot save the membership: {error}")))?;
             }
             self.publish(&metrics, at);
             tokio::select! {

@@ -64,7 +64,7 @@ pub(crate) enum CallError {
         why: String,
     },
     /// The connection ended, or there was no answer in time.
-    #[error("member {member} at {address} did not answer: {why}")]
+    #[error("member {member} at {address} did not respond: {why}")]
     Lost {
         member: MemberId,
         address: String,
@@ -192,7 +192,7 @@ impl Links {
         let why = match self.me.went_back(acknowledged.index).await {
             Ok(()) => flower_store::went_back(acknowledged.index),
             Err(error) => format!(
-                "{}; and that cannot be noted: {error}",
+                "{}; saving this state also failed: {error}",
                 flower_store::went_back(acknowledged.index)
             ),
         };
@@ -230,12 +230,16 @@ impl Links {
             reply,
         };
         if !self.enqueue(member, address, purpose, call) {
-            return Err(self.unreachable(member, address, "too many requests wait for it"));
+            return Err(self.unreachable(member, address, "too many requests are queued for it"));
         }
         match self.env.until(deadline, answer).await {
             Some(Ok(answer)) => answer,
-            Some(Err(_)) => Err(lost(member, address, "the connection ended")),
-            None => Err(lost(member, address, format!("no answer within {limit:?}"))),
+            Some(Err(_)) => Err(lost(member, address, "the connection closed")),
+            None => Err(lost(
+                member,
+                address,
+                format!("no response within {limit:?}"),
+            )),
         }
     }
 
@@ -332,12 +336,12 @@ impl Links {
     pub(crate) async fn outlived(&self, by: Recovery) {
         let why = match self.me.outlived(by).await {
             Ok(()) => format!(
-                "the group was recovered without this member ({by}); its data takes no part any \
-                 more. Give the node an empty volume"
+                "the group was recovered without this member ({by}), so its data can no \
+                 longer be used. Give the node an empty volume"
             ),
             Err(error) => format!(
-                "the group was recovered without this member ({by}), and that cannot be noted: \
-                 {error}"
+                "the group was recovered without this member ({by}), and saving this state \
+                 failed: {error}"
             ),
         };
         self.env.tasks.fail(Fatal::new(why));
@@ -370,7 +374,7 @@ impl Links {
                     HandshakeError::Impostor => false,
                 };
                 if differs && self.may_tell_of(member) {
-                    tracing::warn!(%member, address, %error, "no connection to a member");
+                    tracing::warn!(%member, address, %error, "cannot connect to a member");
                 }
                 Err(self.unreachable(member, address, error))
             }
@@ -542,7 +546,7 @@ async fn read_answers(
         end = take_answers(&mut read, &waiting, &links.contacts, member) => end,
     };
     if end.kind() == io::ErrorKind::InvalidData && links.may_tell_of(member) {
-        tracing::warn!(%member, error = %end, "a peer's answer makes no sense; the connection is dropped");
+        tracing::warn!(%member, error = %end, "invalid response from a peer; closing the connection");
     }
     waiting.ended.cancel();
     waiting.replies.lock().clear();

@@ -105,7 +105,7 @@ impl FlushedLog {
         self.0
             .flushed
             .borrow()
-            .ok_or_else(|| io::Error::other("the log was flushed, but does not say how far"))
+            .ok_or_else(|| io::Error::other("the log flush returned no position"))
     }
 
     /// The number of the flush that is waited for, if one is.
@@ -184,7 +184,7 @@ impl Shared {
 fn gone(env: &Env) -> io::Error {
     match env.tasks.failure() {
         Some(fatal) => io::Error::other(fatal.to_string()),
-        None => io::Error::other("the log's thread is gone"),
+        None => io::Error::other("the log thread has stopped"),
     }
 }
 

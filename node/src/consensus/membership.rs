@@ -44,9 +44,9 @@ impl Consensus {
             return Err(Problem::new(
                 409,
                 code::WRONG_MEMBER,
-                "The call is for another member",
+                "Wrong member",
                 format!(
-                    "it is for member {} of group {}; this is member {} of group {}",
+                    "the request is for member {} of group {}; this is member {} of group {}",
                     call.member, call.group, me.member, me.group
                 ),
             ));
@@ -70,9 +70,11 @@ impl Consensus {
         }
         match me.adopt(&call.cluster, None).await {
             Ok(true) => Ok(self.done()),
-            Ok(false) => Err(initialized("another cluster was taken on meanwhile")),
+            Ok(false) => Err(initialized(
+                "the node joined another cluster in the meantime",
+            )),
             Err(error) => {
-                let why = format!("the cluster's identity cannot be written: {error}");
+                let why = format!("cannot save the cluster id: {error}");
                 Err(internal(self.fail(why).to_string()))
             }
         }
@@ -146,7 +148,7 @@ impl Consensus {
             .voter_ids()
             .any(|id| id == raw(call.member))
         {
-            return Err(unsafe_now(format!("member {} is no voter", call.member)));
+            return Err(unsafe_now(format!("member {} is not a voter", call.member)));
         }
         self.caught_up(call.member).await?;
         self.hand_to(call.member).await
@@ -187,7 +189,7 @@ impl Consensus {
             .await
             .is_err()
         {
-            return Err(internal("the node stops"));
+            return Err(internal("the node is stopping"));
         }
         let mut progress = self.0.raft.metrics();
         let shown = async {
@@ -202,7 +204,7 @@ impl Consensus {
         match self.0.env.within(TRANSFER_LIMIT, shown).await.flatten() {
             Some(leader) if leader == raw(member) => Ok(self.done()),
             Some(other) => Err(unsafe_now(format!(
-                "member {} leads now instead of {member}",
+                "member {} became the leader instead of {member}",
                 MemberId(other)
             ))),
             None => Err(unsafe_now(format!(
@@ -251,10 +253,13 @@ impl Consensus {
             return Ok(metrics);
         }
         let detail = match self.leader() {
-            Some(leader) => format!("member {} at {} leads", leader.member, leader.address),
-            None => "nobody is known to lead".to_owned(),
+            Some(leader) => format!(
+                "the leader is member {} at {}",
+                leader.member, leader.address
+            ),
+            None => "no leader is known".to_owned(),
         };
-        Err(Problem::new(409, code::NOT_LEADER, "This node does not lead", detail).retryable())
+        Err(Problem::new(409, code::NOT_LEADER, "Not the leader", detail).retryable())
     }
 
     async fn change(&self, fence: Option<ConfigVersion>, step: Step) -> Result<Done, Problem> {
@@ -304,7 +309,7 @@ impl Consensus {
             ClientWriteError::PreconditionFailed(_) => stale(current, fence),
             ClientWriteError::ForwardToLeader(_) => match self.leading() {
                 Err(problem) => problem,
-                Ok(_) => unsafe_now("the leader waits for its quorum; try again").retryable(),
+                Ok(_) => unsafe_now("the leader is waiting for a quorum; try again").retryable(),
             },
             ClientWriteError::ChangeMembershipError(
                 error @ (ChangeMembershipError::InProgress(_)
@@ -328,7 +333,7 @@ fn initialized(detail: &str) -> Problem {
     Problem::new(
         409,
         code::ALREADY_INITIALIZED,
-        "An identity exists here",
+        "Already initialized",
         detail,
     )
 }
@@ -337,7 +342,7 @@ fn internal(detail: impl Into<String>) -> Problem {
     Problem::new(
         500,
         flower_api::wire::code::INTERNAL,
-        "The node cannot do that",
+        "Internal error",
         detail,
     )
 }

@@ -2,8 +2,10 @@
 //! replicated, applied; members are added, promoted and removed; images are sent to those that
 //! the log no longer reaches. Our own types go on the wire and on disk.
 
+mod addresses;
 mod asking;
 mod contact;
+mod copy;
 mod fence;
 mod handshake;
 mod hang;
@@ -42,6 +44,7 @@ use rand::RngCore;
 use tokio::sync::watch;
 
 pub use contact::Contact;
+pub(crate) use copy::{Copied, Placement, locate};
 pub use fence::FenceError;
 pub use handshake::{FixedSecrets, PeerSecrets};
 pub use identity::{Me, Note, Persist};
@@ -128,11 +131,11 @@ impl Consensus {
         })?;
         let listening = listener
             .local_addr()
-            .map_err(|e| Fatal::new(format!("the peer port does not say where it is: {e}")))?;
+            .map_err(|e| Fatal::new(format!("cannot read the peer port's address: {e}")))?;
         let log = FlushedLog::new(env, me.member, log);
         let state = StateStore::new(env, state, log.clone(), settings.recent_bytes)
             .await
-            .map_err(|e| Fatal::new(format!("the state cannot be used: {e}")))?;
+            .map_err(|e| Fatal::new(format!("cannot load the state: {e}")))?;
         let links = Links::new(env, me.clone(), settings.secrets.clone());
         let space = Space::watch(env).await;
         let outgoing = Arc::new(Outgoing::new(&space));
@@ -181,6 +184,8 @@ impl Consensus {
             listening,
         }));
         env.tasks.spawn("volume", hang::watch(opened.clone()));
+        env.tasks
+            .spawn("peer addresses", addresses::refresh(opened.clone()));
         Ok(opened)
     }
 
@@ -309,9 +314,9 @@ impl Consensus {
         let members: Vec<String> = full.iter().map(ToString::to_string).collect();
         (!full.is_empty()).then(|| {
             format!(
-                "the volumes of members {} have too little free to build it (the leader's has {} \
-                 MiB; below {} MiB a build ends, so that mutations go on): enlarge them or free \
-                 space on them, then deploy again",
+                "the volumes of members {} have too little free space for the backfill (the \
+                 leader has {} MiB; a backfill stops below {} MiB to leave room for \
+                 mutations). Enlarge the volumes, then deploy again",
                 members.join(", "),
                 disk.free_bytes >> 20,
                 space::least_to_build(&disk) >> 20
@@ -409,7 +414,7 @@ impl Consensus {
     pub async fn shutdown(&self) -> Result<(), Fatal> {
         self.0.env.tasks.stop();
         if let Err(error) = self.0.raft.shutdown().await {
-            tracing::warn!(%error, "consensus did not stop in order");
+            tracing::warn!(%error, "consensus did not shut down cleanly");
         }
         match self.0.env.tasks.failure() {
             Some(fatal) => Err(fatal),

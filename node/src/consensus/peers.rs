@@ -132,7 +132,7 @@ fn network(why: &str) -> RPCError<Types> {
 }
 
 fn unexpected(response: &Response) -> RPCError<Types> {
-    network(&format!("an answer to another question: {response:?}"))
+    network(&format!("unexpected response: {response:?}"))
 }
 
 impl RaftNetworkV2<Types> for Client {
@@ -146,7 +146,7 @@ impl RaftNetworkV2<Types> for Client {
         let next = rpc.prev_log_id.as_ref().map_or(0, |id| id.index + 1);
         if !rpc.entries.is_empty() && !self.outgoing.keeps(next) {
             return Err(network(
-                "the log that it needs is given up: it is given an image",
+                "the log entries it needs are being purged; it will receive a snapshot",
             ));
         }
         let id = |id: &Option<LogId>| id.as_ref().map(position);
@@ -217,7 +217,7 @@ impl RaftNetworkV2<Types> for Client {
         _option: RPCOption,
     ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         let Image::Outgoing(view) = snapshot.snapshot else {
-            let why = "an image that was received cannot be sent on";
+            let why = "cannot forward a received snapshot";
             return Err(StreamingError::Network(NetworkError::from_string(why)));
         };
         let send = transfer::send(
@@ -235,7 +235,7 @@ impl RaftNetworkV2<Types> for Client {
                     Err(StreamingError::Unreachable(Unreachable::new(&error)))
                 }
                 Err(error @ CallError::Lost { .. }) => {
-                    tracing::warn!(%error, "an image was not delivered");
+                    tracing::warn!(%error, "snapshot transfer failed");
                     Err(StreamingError::Network(NetworkError::new(&error)))
                 }
             },

@@ -63,14 +63,15 @@ pub(super) fn plan(
         return Err(stale(seen.version, fence));
     }
     if !seen.committed {
-        return Err(unsafe_now(
-            "the last change of the configuration is not committed yet; try again",
-        )
-        .retryable());
+        return Err(
+            unsafe_now("the previous membership change is not committed yet; try again")
+                .retryable(),
+        );
     }
     if seen.membership.get_joint_config().len() != 1 {
         return Err(unsafe_now(
-            "two sets of voters are in force: a change of the configuration was interrupted",
+            "the group is in a joint configuration because a membership change was \
+             interrupted",
         ));
     }
     let mut members: BTreeMap<u64, Peer> = seen
@@ -84,7 +85,8 @@ pub(super) fn plan(
             Some(known) if known.address == *address => return Ok(None),
             Some(known) => {
                 return Err(unsafe_now(format!(
-                    "member {member} is at {} already; remove it before it is added at {address}",
+                    "member {member} is already at {}; remove it before adding it at \
+                     {address}",
                     known.address
                 )));
             }
@@ -105,7 +107,8 @@ pub(super) fn plan(
         Step::Remove(member) => {
             if *member == seen.me {
                 return Err(unsafe_now(format!(
-                    "member {member} leads; hand leadership to another voter first"
+                    "member {member} is the leader; transfer leadership to another voter \
+                     first"
                 )));
             }
             if members.remove(&raw(*member)).is_none() {
@@ -129,14 +132,14 @@ fn carried(seen: &Seen<'_>, voters: &BTreeSet<u64>, what: &str) -> Result<(), Pr
         return Ok(());
     }
     Err(unsafe_now(format!(
-        "{what} the group has {} voters, of whom {needed} must be reachable and {reachable} are",
+        "{what} the group has {} voters and needs {needed} reachable, but has {reachable}",
         voters.len()
     ))
     .retryable())
 }
 
 pub(super) fn unsafe_now(detail: impl Into<String>) -> Problem {
-    Problem::new(409, code::UNSAFE, "The step would be unsafe now", detail)
+    Problem::new(409, code::UNSAFE, "Unsafe membership change", detail)
 }
 
 fn unknown(member: MemberId) -> Problem {
@@ -152,8 +155,8 @@ pub(super) fn stale(current: ConfigVersion, fence: Option<ConfigVersion>) -> Pro
         code::STALE_CONFIGURATION,
         "The configuration has changed",
         format!(
-            "the call was planned against the configuration at index {} of term {}, and that at \
-             index {} of term {} is in force; read the report and plan again",
+            "the request expects the configuration at index {} of term {}, but the current \
+             one is at index {} of term {}; read the report and try again",
             seen.index, seen.term, current.index, current.term
         ),
     )

@@ -26,13 +26,13 @@ const LEASE_WAIT: std::time::Duration = std::time::Duration::from_millis(10);
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 pub enum ProposeError {
     /// It is not in any log and never will be.
-    #[error("this node does not lead under that leadership")]
+    #[error("this node is no longer the leader of that term")]
     NotDone {
         /// Who leads, as far as is known.
         leader: Option<LeaderInfo>,
     },
     /// It may be applied, now or later.
-    #[error("whether the entry is committed is not known")]
+    #[error("the entry may or may not be committed")]
     Unknown,
     /// The node stops.
     #[error(transparent)]

@@ -46,7 +46,7 @@ impl Receiver {
         write: &mut WriteHalf<Stream>,
     ) -> std::io::Result<()> {
         let Ok(one) = self.one.clone().try_lock_owned() else {
-            let why = "another image is being received".to_owned();
+            let why = "another snapshot is being received".to_owned();
             return answer(write, &ImageAnswer::Failed(why)).await;
         };
         let first = read_frame(read, Purpose::Image.max_frame());
@@ -56,11 +56,11 @@ impl Receiver {
         };
         let start: ImageStart = decode(&start)?;
         let (begun, total_bytes) = (self.env.clock.mono(), start.total_bytes);
-        tracing::info!(total_bytes, "receiving an image");
+        tracing::info!(total_bytes, "receiving a snapshot");
         let verified = match self.receive(total_bytes, read, write).await {
             Ok(verified) => verified,
             Err(why) => {
-                tracing::warn!(%why, "an image was not taken");
+                tracing::warn!(%why, "snapshot rejected");
                 return answer(write, &ImageAnswer::Failed(why)).await;
             }
         };
@@ -71,7 +71,7 @@ impl Receiver {
                 answer(write, &ImageAnswer::Done(vote)).await
             }
             Err(why) => {
-                tracing::warn!(%why, "an image was not installed");
+                tracing::warn!(%why, "snapshot installation failed");
                 answer(write, &ImageAnswer::Failed(why)).await
             }
         }
@@ -127,7 +127,7 @@ impl Receiver {
                 *unlooked += frame.len() as u64;
                 Ok(frame)
             }
-            Some(Ok(None)) => Err("the connection ended before the image did".into()),
+            Some(Ok(None)) => Err("the connection closed before the end of the snapshot".into()),
             Some(Err(error)) => Err(error.to_string()),
             None => Err(format!("no frame within {FRAME_LIMIT:?}")),
         }

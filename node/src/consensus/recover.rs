@@ -62,8 +62,11 @@ impl Consensus {
             return Err(Problem::new(
                 409,
                 code::WRONG_MEMBER,
-                "The call is for another member",
-                format!("it is for member {}; this is {}", call.member, me.member),
+                "Wrong member",
+                format!(
+                    "the request is for member {}; this is {}",
+                    call.member, me.member
+                ),
             ));
         }
         let _alone = self.0.changing.lock().await;
@@ -75,8 +78,8 @@ impl Consensus {
         let last = last.ok_or_else(|| refused("its log is empty".to_owned()))?;
         if last.index != call.accept_loss_after {
             return Err(refused(format!(
-                "the loss of what lies behind entry {} was accepted, and the log of member {} \
-                 ends at {last}: look again at what would be lost",
+                "--accept-loss-after is {}, but the log of member {} ends at {last}; run \
+                 `flower recover` again to see what would be lost",
                 call.accept_loss_after, me.member
             )));
         }
@@ -106,10 +109,10 @@ impl Consensus {
             let is_saved = saved.is_ok();
             let _ = tell.send(saved);
             if is_saved {
-                tracing::warn!(%recovery, %last, "a recovery was accepted; the node starts anew to make it");
+                tracing::warn!(%recovery, %last, "recovery accepted; exiting to apply it at the next start");
                 env.sleep(LAST_WORDS).await;
                 env.tasks.fail(Fatal::new(format!(
-                    "{recovery} was accepted: it is made when this node starts again"
+                    "{recovery} was accepted; start this node again to apply it"
                 )));
             }
         });
@@ -132,7 +135,7 @@ impl Consensus {
             .collect();
         if !members.contains(&me) {
             return Some(format!(
-                "member {me} is in no configuration that it knows: its data may be an old copy"
+                "member {me} is not in its own configuration; its data may be an old copy"
             ));
         }
         against(me, last, &voters(&metrics), others)
@@ -208,7 +211,7 @@ pub(super) fn surveyed(
     let (answers, last, why) = match answer {
         Ok(Response::Vote { last, .. }) => (true, last, None),
         Ok(Response::Failed(why)) => (true, None, Some(why)),
-        Ok(other) => (true, None, Some(format!("another answer: {other:?}"))),
+        Ok(other) => (true, None, Some(format!("unexpected response: {other:?}"))),
         Err(why) => (false, None, Some(why)),
     };
     let shown = SurveyedMember {
@@ -229,8 +232,8 @@ fn too_early(now: Mono, opened: Mono, heard: Option<Mono>) -> Option<String> {
     }
     (now - opened < HEARD).then(|| {
         format!(
-            "this node has only just started, and may not have heard of a leader yet: ask again \
-             in {} seconds",
+            "this node has only just started and may not have heard from the leader yet; try \
+             again in {} seconds",
             HEARD.as_secs()
         )
     })
@@ -256,15 +259,15 @@ pub(super) fn against(
         |set: &BTreeSet<MemberId>| set.iter().filter(|id| answers(id)).count() * 2 > set.len();
     if voters.iter().all(whole) {
         return Some(
-            "a majority of the voters answers: nothing is lost for good; wait for their election, \
-             or look for what keeps them from it"
+            "a majority of the voters is reachable, so no recovery is needed; wait for an \
+             election, or check their logs for what prevents one"
                 .to_owned(),
         );
     }
     if let Some(Surveyed { shown: other, .. }) = others.iter().find(|other| other.is_silent()) {
         return Some(format!(
-            "member {} at {} is there, but does not say where its log ends, and may be further \
-             ({}): end it, or ask again",
+            "member {} at {} is running but did not report its log position, and may be ahead \
+             ({}); stop it or try again",
             other.member,
             other.address,
             other.why.as_deref().unwrap_or_default()
@@ -275,14 +278,14 @@ pub(super) fn against(
         .filter_map(|other| Some((&other.shown, other.last.filter(|theirs| *theirs > last)?)))
         .max_by_key(|(_, theirs)| *theirs)?;
     Some(format!(
-        "member {} at {} is further (its log ends at {theirs}, here at {last}): recover from that \
-         one",
+        "member {} at {} is ahead (its log ends at {theirs}, this one at {last}); recover \
+         from that member",
         ahead.member, ahead.address
     ))
 }
 
 fn refused(why: String) -> Problem {
-    Problem::new(409, code::UNSAFE, "The recovery is refused", why)
+    Problem::new(409, code::UNSAFE, "Recovery refused", why)
 }
 
 pub(super) fn told(position: LogPosition) -> ConfigVersion {
@@ -332,10 +335,10 @@ mod tests {
             (Some(at(2, 9)), Some(at(2, 9)), None),
             (Some(at(2, 8)), Some(at(2, 9)), None),
             // A shorter log of a later term holds what was committed since.
-            (Some(at(3, 8)), Some(at(2, 9)), Some("is further")),
-            (Some(at(2, 10)), Some(at(2, 9)), Some("is further")),
+            (Some(at(3, 8)), Some(at(2, 9)), Some("is ahead")),
+            (Some(at(2, 10)), Some(at(2, 9)), Some("is ahead")),
             // Two led in one term: what the second one wrote may be committed.
-            (Some(later), Some(at(2, 9)), Some("is further")),
+            (Some(later), Some(at(2, 9)), Some("is ahead")),
             (Some(at(2, 9)), Some(later), None),
             (None, None, Some("empty")),
         ] {
@@ -371,7 +374,7 @@ mod tests {
             (Err("no connection".to_owned()), None),
             (Ok(empty), None),
             (Ok(Response::Failed("busy".into())), Some("(busy)")),
-            (Ok(Response::Fence(1)), Some("another answer")),
+            (Ok(Response::Fence(1)), Some("unexpected response")),
         ] {
             let why = against(MemberId(1), Some(at(2, 9)), &five, &[said(answer)]);
             match expected {

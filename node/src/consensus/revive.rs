@@ -59,7 +59,7 @@ pub(crate) async fn carry_out(
     let vote: Option<WireVote> = vote
         .map(|bytes| decode(&bytes))
         .transpose()
-        .map_err(|e| Fatal::new(format!("the vote: {e}")))?;
+        .map_err(|e| Fatal::new(format!("cannot decode the stored vote: {e}")))?;
     let ours = accepted.recovery.by == identity.member;
     let made = ours && made;
     let why = if made {
@@ -74,7 +74,7 @@ pub(crate) async fn carry_out(
         let disk = open.dir.disk().clone();
         match why {
             Some(why) => {
-                tracing::error!(recovery = %accepted.recovery, why, "the recovery is not made");
+                tracing::error!(recovery = %accepted.recovery, why, "recovery cancelled");
             }
             None => make(&mut open, accepted, vote, made)?,
         }
@@ -93,7 +93,7 @@ fn waiting(disk: &dyn Disk, log: &LogReader) -> Result<Option<(Accepted, bool)>,
         Ok(None) => return Ok(None),
         Ok(Some(accepted)) => accepted,
         Err(error @ (OpenError::Damaged { .. } | OpenError::UnknownFormat { .. })) => {
-            tracing::error!(%error, "an accepted recovery is not made: accept it again");
+            tracing::error!(%error, "cannot read the pending recovery; run `flower recover` again");
             Accepted::forget(disk).map_err(|e| failed(&e))?;
             return Ok(None);
         }
@@ -111,14 +111,14 @@ fn waiting(disk: &dyn Disk, log: &LogReader) -> Result<Option<(Accepted, bool)>,
 /// Why what was accepted no longer holds, by the log and the clock; pure.
 fn outdated(accepted: &Accepted, last: Option<LogPosition>, now_ms: u64) -> Option<String> {
     if last != Some(accepted.last) {
-        return Some("the log is another than the one that it was accepted for".to_owned());
+        return Some("the log changed after the recovery was accepted".to_owned());
     }
     // A clock that went back says as little as one that went on.
     let age = Duration::from_millis(now_ms.abs_diff(accepted.at_ms));
     (age > HOLDS).then(|| {
         format!(
-            "it was accepted {} minutes ago, and others may have gone on since: look again with \
-             `flower recover`, and accept it again",
+            "it was accepted {} minutes ago, and other members may have advanced since; run \
+             `flower recover` again",
             age.as_secs() / 60
         )
     })
@@ -134,8 +134,8 @@ fn make(
     let failed = |e: flower_store::Fatal| Fatal::new(e.to_string());
     if !made {
         let (record, vote) = entry_of(&accepted, vote)
-            .map_err(|e| Fatal::new(format!("the recovery's configuration: {e}")))?;
-        tracing::warn!(recovery = %accepted.recovery, behind = %accepted.last, "the group is recovered");
+            .map_err(|e| Fatal::new(format!("cannot build the recovered configuration: {e}")))?;
+        tracing::warn!(recovery = %accepted.recovery, behind = %accepted.last, "recovered the group");
         open.log.append([record]);
         open.log.save_vote(encode(&vote));
         open.log.flush().map_err(failed)?;
@@ -243,14 +243,24 @@ fn is_made(accepted: &Accepted, last: &LogRecord) -> bool {
 
 /// The entry, and the vote of the leadership that wrote it.
 fn entry_of(accepted: &Accepted, vote: Option<WireVote>) -> std::io::Result<(LogRecord, WireVote)> {
-    let me = raw(accepted.recovery.by);
-    let term = vote.map_or(0, |vote| vote.term).max(accepted.last.term) + 1;
+    sole_member_entry(accepted.recovery.by, &accepted.address, accepted.last, vote)
+}
+
+/// The log entry after `last` that makes `member` the whole group, and the vote for its term.
+pub(super) fn sole_member_entry(
+    member: MemberId,
+    address: &str,
+    last: LogPosition,
+    vote: Option<WireVote>,
+) -> std::io::Result<(LogRecord, WireVote)> {
+    let me = raw(member);
+    let term = vote.map_or(0, |vote| vote.term).max(last.term) + 1;
     let position = LogPosition {
         term,
         leader: me,
-        index: accepted.last.index + 1,
+        index: last.index + 1,
     };
-    let address = accepted.address.clone();
+    let address = address.to_owned();
     let alone = Membership::new(
         vec![BTreeSet::from([me])],
         BTreeMap::from([(me, Peer { address })]),
@@ -299,7 +309,7 @@ pub(crate) fn tell_given_up(
             });
             for (member, told) in join_all(asked).await {
                 if told {
-                    tracing::info!(%member, "a member that was given up is told");
+                    tracing::info!(%member, "notified a member that the recovery removed");
                     given_up.remove(&member);
                 }
             }
@@ -355,7 +365,7 @@ mod tests {
             (Some(last), minutes(0), None),
             (Some(last), minutes(9), None),
             (Some(last), minutes(11), Some("11 minutes ago")),
-            (Some(last), 1, Some("accept it again")),
+            (Some(last), 1, Some("`flower recover` again")),
             (Some(more), minutes(0), Some("another")),
             (None, minutes(0), Some("another")),
         ] {

@@ -90,7 +90,7 @@ impl Server {
                     });
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "the peer port cannot accept");
+                    tracing::warn!(%error, "cannot accept a peer connection");
                     self.env.sleep(ACCEPT_PAUSE).await;
                 }
             }
@@ -112,7 +112,7 @@ impl Server {
                 return;
             }
             None => {
-                self.complain(from, "it did not greet in time");
+                self.complain(from, "the handshake timed out");
                 return;
             }
         };
@@ -122,10 +122,10 @@ impl Server {
             purpose => self.answer_all(purpose, read, write).await,
         };
         if let Err(error) = served {
-            tracing::debug!(peer = %hello.sender, %from, purpose = ?hello.purpose, %error, "a peer's connection ended");
+            tracing::debug!(peer = %hello.sender, %from, purpose = ?hello.purpose, %error, "peer connection closed");
             let garbled = error.kind() == io::ErrorKind::InvalidData;
             if garbled && self.links.may_tell_of(hello.sender) {
-                tracing::warn!(peer = %hello.sender, %from, %error, "a peer's message makes no sense; the connection is dropped");
+                tracing::warn!(peer = %hello.sender, %from, %error, "invalid message from a peer; closing the connection");
             }
         }
     }
@@ -139,9 +139,9 @@ impl Server {
         let news = complaints.len() < COMPLAINTS && !complaints.contains_key(&key);
         if news {
             complaints.insert(key, now);
-            tracing::warn!(%from, why, "a peer was not let in");
+            tracing::warn!(%from, why, "rejected a peer");
         } else {
-            tracing::debug!(%from, why, "a peer was not let in");
+            tracing::debug!(%from, why, "rejected a peer");
         }
     }
 
@@ -157,9 +157,7 @@ impl Server {
             Judgement::Adopt => {
                 let initialized = self.raft.is_initialized().await;
                 if !matches!(initialized, Ok(false)) {
-                    return Err(Refusal::State(
-                        "it holds data, but does not know of which cluster".into(),
-                    ));
+                    return Err(Refusal::State("it has data but no cluster id".into()));
                 }
                 match me.adopt(&hello.cluster, hello.recovery).await {
                     Ok(true) => {}
@@ -167,7 +165,7 @@ impl Server {
                         return Err(Refusal::State("it has just joined another cluster".into()));
                     }
                     Err(error) => {
-                        let why = format!("the cluster's identity cannot be written: {error}");
+                        let why = format!("cannot save the cluster id: {error}");
                         self.env.tasks.fail(Fatal::new(why.clone()));
                         return Err(Refusal::State(why));
                     }

@@ -14,6 +14,10 @@ use crate::env::Fatal;
 pub struct ConsensusSettings {
     /// Where the peer port listens.
     pub listen: SocketAddr,
+    /// The address at which peers reach this node. Without it, copied data is not detected.
+    pub advertise: Option<String>,
+    /// No operator manages this node, even if one managed the data before.
+    pub standalone: bool,
     /// The peer secret.
     pub secrets: Arc<dyn PeerSecrets>,
     /// Elections.
@@ -33,6 +37,8 @@ impl ConsensusSettings {
     pub fn new(listen: SocketAddr, secrets: Arc<dyn PeerSecrets>) -> Self {
         Self {
             listen,
+            advertise: None,
+            standalone: false,
             secrets,
             timing: Timing::default(),
             snapshot_after_log_bytes: limits::SNAPSHOT_AFTER_LOG_BYTES,
@@ -93,6 +99,6 @@ impl Timing {
         config
             .validate()
             .map(Arc::new)
-            .map_err(|e| Fatal::new(format!("the timing of elections cannot be: {e}")))
+            .map_err(|e| Fatal::new(format!("invalid election timing: {e}")))
     }
 }

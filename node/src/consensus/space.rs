@@ -102,7 +102,8 @@ impl Hold {
         let low = self.seen.wait_for(|disk| disk.free_bytes < floor).await;
         match low.map(|disk| *disk) {
             Ok(disk) => format!(
-                "it was given up, because the state's file grows by all that is written meanwhile: the volume has {} MiB free, and {} MiB are its reserve; enlarge it or free space on it",
+                "cancelled because concurrent writes grow the state file: the volume has {} \
+                 MiB free and reserves {} MiB; enlarge it or free space on it",
                 disk.free_bytes >> 20,
                 disk.reserve_bytes >> 20
             ),
@@ -126,7 +127,8 @@ fn refuses_to_send(disk: &Disk) -> Option<String> {
     let needed = disk.reserve_bytes + disk.reserve_bytes / 2;
     (disk.capacity_bytes > 0 && disk.free_bytes < needed).then(|| {
         format!(
-            "the state's file would grow by all that is written meanwhile: the volume has {} MiB free, and an image is sent with {} MiB or more; enlarge it or free space on it",
+            "concurrent writes would grow the state file: the volume has {} MiB free, and \
+             sending a snapshot needs at least {} MiB; enlarge it or free space on it",
             disk.free_bytes >> 20,
             needed.div_ceil(1 << 20)
         )
@@ -150,7 +152,8 @@ pub(crate) fn refuses_image(disk: &Disk, stored_bytes: u64) -> Option<String> {
     let needed = stored_bytes.saturating_add(disk.reserve_bytes);
     (disk.capacity_bytes > 0 && disk.free_bytes < needed).then(|| {
         format!(
-            "an image of {} MiB does not fit beside the state: the volume has {} MiB free, and {} MiB are its reserve; enlarge it or free space on it",
+            "a snapshot of {} MiB does not fit beside the state: the volume has {} MiB free \
+             and reserves {} MiB; enlarge it or free space on it",
             stored_bytes.div_ceil(1 << 20),
             disk.free_bytes >> 20,
             disk.reserve_bytes >> 20
@@ -228,7 +231,7 @@ pub(crate) async fn look(env: &Env) -> Option<Disk> {
             reserve_bytes: limits::reserve(space.capacity),
         }),
         Ok(Err(error)) => {
-            tracing::warn!(%error, "the free space cannot be read");
+            tracing::warn!(%error, "cannot read the volume's free space");
             None
         }
         Err(_) => None,

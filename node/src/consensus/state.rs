@@ -398,7 +398,7 @@ impl RaftStateMachine<Types> for StateStore {
             .await?;
         if made.position() != expected {
             return Err(io::Error::other(format!(
-                "an image at {:?} was installed where one at {expected:?} was announced",
+                "installed a snapshot at {:?}, but expected one at {expected:?}",
                 made.position()
             )));
         }
@@ -422,7 +422,7 @@ fn copy(
     view: Arc<StateView>,
     disk: Arc<dyn flower_store::Disk>,
 ) -> Result<Box<Verified>, flower_store::Fatal> {
-    let refused = |e: ImageError| flower_store::Fatal::new(format!("copying a state: {e}"));
+    let refused = |e: ImageError| flower_store::Fatal::new(format!("cannot copy the state: {e}"));
     let mut receiving = Receiving::start(disk, IMAGE_CACHE_BYTES)?;
     for frame in ImageReader::new(view) {
         match receiving.accept(&frame?).map_err(refused)? {
@@ -430,7 +430,7 @@ fn copy(
             Received::Whole(verified) => return Ok(verified),
         }
     }
-    Err(flower_store::Fatal::new("a state's image has no end"))
+    Err(flower_store::Fatal::new("the snapshot is incomplete"))
 }
 
 impl RaftSnapshotBuilder<Types> for StateStore {

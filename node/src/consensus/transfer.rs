@@ -114,10 +114,10 @@ pub(crate) async fn send(
     let _one = outgoing
         .one
         .try_acquire()
-        .map_err(|_| links.unreachable(member, address, "another image is on its way"))?;
+        .map_err(|_| links.unreachable(member, address, "another snapshot is being sent"))?;
     if let Some(why) = outgoing.space.refuses_to_send() {
         if links.may_tell_of(member) {
-            tracing::warn!(to = %member, why, "no image is sent");
+            tracing::warn!(to = %member, why, "cannot send a snapshot");
         }
         return Err(links.unreachable(member, address, why));
     }
@@ -136,7 +136,7 @@ pub(crate) async fn send(
         .connect(member, address, super::wire::Purpose::Image)
         .await?;
     links.forget_acknowledged(member);
-    tracing::info!(to = %member, address, total_bytes, "sending an image");
+    tracing::info!(to = %member, address, total_bytes, "sending a snapshot");
     let (mut read, mut write) = tokio::io::split(stream);
     let start = encode(&ImageStart { vote, total_bytes });
     let frames = read_image(links.env(), view);
@@ -153,7 +153,7 @@ pub(crate) async fn send(
         answer = read_answers(env, &mut read, &taken) => answer,
         failed = writing => Err(failed),
         () = outgoing.given_up.notified() => {
-            Err("it was given up, because the log that is kept for it has grown too large".into())
+            Err("cancelled because the log retained for the transfer grew too large".into())
         }
         why = hold.ended() => Err(why),
     };
@@ -162,7 +162,7 @@ pub(crate) async fn send(
             outgoing.sent.fetch_add(1, Ordering::Relaxed);
             *outgoing.delivered.lock() = Some((member, total_bytes));
             env.probe.image_sent(total_bytes, env.clock.mono() - begun);
-            tracing::info!(to = %member, "an image was installed");
+            tracing::info!(to = %member, "snapshot installed");
             Ok(vote)
         }
         Err(why) => Err(lost(member, address, why)),
@@ -188,7 +188,7 @@ async fn write_image(
         // The answers' side gives up when acknowledgements stay away.
         match taken.acquire().await {
             Ok(permit) => permit.forget(),
-            Err(_) => return "the node stops".into(),
+            Err(_) => return "the node is stopping".into(),
         }
         match env
             .within(FRAME_LIMIT, write_frame(write, number, &frame))
@@ -196,7 +196,7 @@ async fn write_image(
         {
             Some(Ok(())) => progress(frame.len() as u64),
             Some(Err(error)) => return error.to_string(),
-            None => return format!("a frame was not taken within {FRAME_LIMIT:?}"),
+            None => return format!("the peer did not accept a frame within {FRAME_LIMIT:?}"),
         }
         number += 1;
         next = frames.recv().await;
@@ -213,9 +213,9 @@ async fn read_answers(
     loop {
         let answer = match env.within(FRAME_LIMIT, read_frame(read, SMALL_FRAME)).await {
             Some(Ok(Some((_, body)))) => decode(&body).map_err(|e| e.to_string())?,
-            Some(Ok(None)) => return Err("the connection ended".into()),
+            Some(Ok(None)) => return Err("the connection closed".into()),
             Some(Err(error)) => return Err(error.to_string()),
-            None => return Err(format!("no sign of life within {FRAME_LIMIT:?}")),
+            None => return Err(format!("no response within {FRAME_LIMIT:?}")),
         };
         match answer {
             ImageAnswer::Taken => taken.add_permits(1),

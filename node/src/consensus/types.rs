@@ -201,7 +201,7 @@ impl WireMembership {
             return Ok(Membership::default());
         }
         Membership::new(self.voters.clone(), self.members.clone())
-            .map_err(|e| bad_data(format!("a configuration that cannot be: {e}")))
+            .map_err(|e| bad_data(format!("invalid configuration: {e}")))
     }
 
     pub(crate) fn stored(&self) -> io::Result<StoredMembership> {
@@ -240,24 +240,24 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
 /// What an encoded value begins with, whatever follows.
 pub(crate) fn decode_first<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let body = bytes.strip_prefix(&[FORMAT]);
-    let body = body.ok_or_else(|| bad_data("an unknown format"))?;
+    let body = body.ok_or_else(|| bad_data("unknown format"))?;
     let first = postcard::take_from_bytes(body);
     first
         .map(|(value, _)| value)
-        .map_err(|e| bad_data(format!("a damaged message: {e}")))
+        .map_err(|e| bad_data(format!("damaged message: {e}")))
 }
 
 /// The inverse of [`encode`].
 pub(crate) fn decode<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     match bytes.split_first() {
-        None => Err(bad_data("an empty message")),
+        None => Err(bad_data("empty message")),
         Some((&FORMAT, body)) => match postcard::take_from_bytes(body) {
             Ok((value, [])) => Ok(value),
-            Ok(_) => Err(bad_data("bytes behind the end of a message")),
-            Err(e) => Err(bad_data(format!("a damaged message: {e}"))),
+            Ok(_) => Err(bad_data("trailing bytes after a message")),
+            Err(e) => Err(bad_data(format!("damaged message: {e}"))),
         },
         Some((&other, _)) => Err(bad_data(format!(
-            "format {other}; this version knows only format {FORMAT}"
+            "format {other}; this version supports only format {FORMAT}"
         ))),
     }
 }

@@ -130,7 +130,8 @@ impl Purge {
                 image_bytes = image.total_bytes,
                 sent_bytes = image.sent_bytes,
                 log_bytes,
-                "an image is given up, because the log that is kept for it takes too much of the volume; it is sent again from the beginning [setting: FLOWER_SNAPSHOT_AFTER_LOG_BYTES]"
+                "restarting a snapshot transfer because the log retained for it takes too \
+                 much of the volume [setting: FLOWER_SNAPSHOT_AFTER_LOG_BYTES]"
             );
             self.outgoing.give_up();
         }
@@ -177,7 +178,7 @@ impl Purge {
             }
         };
         if self.env.within(SNAPSHOT_LIMIT, announced).await.is_none() {
-            tracing::warn!("a snapshot was not announced in time; it will be asked for again");
+            tracing::warn!("setting the log compaction point timed out; will retry");
             return;
         }
         let bounds = self.log.reader().bounds();

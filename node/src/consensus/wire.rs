@@ -185,7 +185,7 @@ pub(crate) async fn read_frame(
     let length = u64::from(u32::from_be_bytes(length));
     if length > max {
         return Err(bad_data(format!(
-            "a frame of {length} bytes; at most {max} are taken"
+            "a frame of {length} bytes exceeds the limit of {max}"
         )));
     }
     // The buffer grows with what arrives, not with what was announced.

@@ -31,7 +31,7 @@ impl fmt::Display for LaneId {
 
 /// The lane has been closed, or the job panicked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the thread '{0}' is gone or its job panicked")]
+#[error("thread '{0}' has stopped or its job panicked")]
 pub struct LaneGone(pub LaneId);
 
 /// What a lane keeps between jobs: made and used on its thread only, so it need not be

@@ -6,6 +6,7 @@
 mod lanes;
 mod probe;
 mod real;
+mod resolver;
 mod seeds;
 mod tasks;
 
@@ -66,7 +67,7 @@ impl Env {
         Ok(Self {
             clock: Arc::new(RealClock::new()),
             seeds: SeedTree::from_os()?,
-            net: Arc::new(RealNet),
+            net: Arc::new(resolver::ResolvingNet::system()),
             disk,
             lanes: Arc::new(RealLanes::new()),
             tasks: Tasks::new(),
@@ -163,6 +164,14 @@ pub trait Net: Send + Sync {
     fn listen(&self, at: SocketAddr) -> Fut<'_, io::Result<Box<dyn Listener>>>;
     /// Connects to `host:port`. Has no time limit of its own.
     fn dial(&self, to: &str) -> Fut<'_, io::Result<Box<dyn ByteStream>>>;
+    /// Resolves `host:port` in the background, so that dialing it survives a later DNS outage.
+    /// Networks without DNS have nothing to do.
+    fn prefetch(&self, _to: &str) {}
+    /// Whether `host:port` is known to lead to a listener bound to `at` on this host. Makes no
+    /// connection.
+    fn leads_to(&self, to: &str, at: SocketAddr) -> Fut<'_, bool> {
+        Box::pin(std::future::ready(to.parse() == Ok(at)))
+    }
 }
 
 /// Accepts connections.

@@ -26,9 +26,9 @@ impl SeedTree {
     /// When the operating system gives no randomness.
     pub fn from_os() -> io::Result<Self> {
         let mut seed = [0; 32];
-        rand::rngs::OsRng
-            .try_fill_bytes(&mut seed)
-            .map_err(|e| io::Error::other(format!("no randomness from the system: {e}")))?;
+        rand::rngs::OsRng.try_fill_bytes(&mut seed).map_err(|e| {
+            io::Error::other(format!("cannot get random bytes from the system: {e}"))
+        })?;
         Ok(Self(seed))
     }
 

@@ -54,7 +54,7 @@ impl Tasks {
         self.tracker.spawn(async move {
             match AssertUnwindSafe(future).catch_unwind().await {
                 Ok(Ok(())) if tasks.stop.is_cancelled() => {}
-                Ok(Ok(())) => tasks.fail(Fatal::new(format!("task '{role}' ended unasked"))),
+                Ok(Ok(())) => tasks.fail(Fatal::new(format!("task '{role}' ended unexpectedly"))),
                 Ok(Err(fatal)) => tasks.fail(fatal),
                 Err(_) => tasks.fail(Fatal::new(format!("task '{role}' panicked"))),
             }
@@ -82,7 +82,7 @@ impl Tasks {
             if kept.is_some() {
                 return false;
             }
-            tracing::error!(reason = %why, "the node cannot go on");
+            tracing::error!(reason = %why, "the node must exit");
             *kept = Some(why);
             true
         });

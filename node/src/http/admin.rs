@@ -23,7 +23,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     Front, Stage, Verdict,
     body::{self, Bound},
-    explain, exports,
+    explain, exports, fork,
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{auth::Api, env::Mono, route::Origin, service::Service};
@@ -63,6 +63,7 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::CHECKPOINT, post(checkpoint))
         .route(path::RECOVERY, get(recovery))
         .route(path::RECOVER, post(recover))
+        .route(path::FORK, post(fork::fork))
         .route(path::PREPARE_STOP, post(prepare_stop))
         .fallback(nothing)
         .method_not_allowed_fallback(wrong_method)

@@ -80,26 +80,26 @@ pub(super) fn judge(
 ) -> Verdict {
     let not = |why: &str| Verdict::NotReady(why.to_owned());
     if leaving {
-        return not("it is about to stop");
+        return not("shutting down");
     }
     if !consensus.recovered {
-        return not("it has not applied its log again yet");
+        return not("replaying the log");
     }
     match consensus.lifecycle {
         Lifecycle::Member => {}
-        Lifecycle::Uninitialized => return not("it belongs to no cluster yet"),
-        Lifecycle::Joining => return not("it is joining the group"),
-        Lifecycle::Removed => return not("it was removed from the group"),
-        Lifecycle::Broken => return not("its data cannot be read"),
+        Lifecycle::Uninitialized => return not("not yet a member of a cluster"),
+        Lifecycle::Joining => return not("joining the group"),
+        Lifecycle::Removed => return not("removed from the group"),
+        Lifecycle::Broken => return not("data is unreadable"),
     }
     if consensus.leader.is_none() {
         return match last {
             Verdict::Ready => Verdict::Ready,
-            Verdict::NotReady(_) => not("it has heard of no leader yet"),
+            Verdict::NotReady(_) => not("no contact with a leader yet"),
         };
     }
     if lag > Duration::from_millis(READY_LAG_MS) {
-        return Verdict::NotReady(format!("it is {} s behind", lag.as_secs()));
+        return Verdict::NotReady(format!("lagging by {} s", lag.as_secs()));
     }
     Verdict::Ready
 }
@@ -124,7 +124,10 @@ impl Front {
         let last = inner.verdict.load_full();
         let next = match &**inner.stage.load() {
             Stage::Opening => Verdict::NotReady("opening its data".into()),
-            Stage::Broken(_) => Verdict::NotReady("its data cannot be read".into()),
+            Stage::Broken(identity) if identity.copy.is_some() => {
+                Verdict::NotReady("its data is a copy from another address".into())
+            }
+            Stage::Broken(_) => Verdict::NotReady("data is unreadable".into()),
             Stage::Running(service) => {
                 let report = service.consensus.report();
                 let now = inner.env.clock.mono();
@@ -132,7 +135,7 @@ impl Front {
                 let behind = lag.note(now, at.committed, at.applied);
                 *inner.lag_seconds.lock() = Some(behind.as_secs_f64());
                 match service.consensus.hangs() {
-                    true => Verdict::NotReady("its volume does not answer".into()),
+                    true => Verdict::NotReady("the volume is not responding".into()),
                     false => judge(&report, behind, leaving, &last),
                 }
             }
@@ -161,7 +164,9 @@ impl Front {
         let asked = service.router.writer().in_flight(bytes::Bytes::new());
         match self.0.env.within(ALIVE_LIMIT, asked).await {
             Some(_) => Ok(()),
-            None => Err(format!("the core has not answered within {ALIVE_LIMIT:?}")),
+            None => Err(format!(
+                "the Raft core did not respond within {ALIVE_LIMIT:?}"
+            )),
         }
     }
 }
@@ -228,11 +233,11 @@ mod tests {
 
     #[test]
     fn a_number_that_grows_is_no_other_verdict() {
-        let behind = |n| Verdict::NotReady(format!("it is {n} s behind"));
+        let behind = |n| Verdict::NotReady(format!("lagging by {n} s"));
         assert!(!differ(&behind(6), &behind(10)));
         assert!(!differ(&Verdict::Ready, &Verdict::Ready));
         assert!(differ(&behind(6), &Verdict::Ready));
-        let joining = Verdict::NotReady("it is joining the group".into());
+        let joining = Verdict::NotReady("joining the group".into());
         assert!(differ(&behind(6), &joining));
     }
 

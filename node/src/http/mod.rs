@@ -8,6 +8,7 @@ mod calls;
 mod cors;
 mod explain;
 mod exports;
+mod fork;
 mod guests;
 mod health;
 mod mutation;
@@ -21,7 +22,7 @@ mod watch;
 use std::{
     net::SocketAddr,
     sync::{
-        Arc,
+        Arc, OnceLock,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -38,6 +39,7 @@ use rand::{RngCore, rngs::StdRng};
 
 use crate::{
     auth::{Api, Subject, Tokens},
+    consensus::Copied,
     env::{Env, Fatal, Mono},
     metrics::Metrics,
     service::{ServeSettings, Service},
@@ -67,6 +69,7 @@ struct Inner {
     metrics: Arc<Metrics>,
     settings: ServeSettings,
     stage: ArcSwap<Stage>,
+    copied: OnceLock<Arc<Copied>>,
     verdict: ArcSwap<Verdict>,
     lag_seconds: parking_lot::Mutex<Option<f64>>,
     leaving: AtomicBool,
@@ -92,6 +95,7 @@ impl Front {
             metrics,
             settings,
             stage: ArcSwap::from_pointee(Stage::Opening),
+            copied: OnceLock::new(),
             verdict: ArcSwap::from_pointee(Verdict::NotReady("opening its data".into())),
             lag_seconds: parking_lot::Mutex::new(None),
             leaving: AtomicBool::new(false),
@@ -205,7 +209,7 @@ impl Front {
                 "this node is opening its data; ask another one, or again soon",
             )),
             Stage::Broken(identity) => Err(problem::not_ready(format!(
-                "the data of this node cannot be read: {}; ask another one",
+                "this node cannot use its data: {}",
                 identity.broken.as_deref().unwrap_or("unknown")
             ))),
         }

@@ -40,7 +40,7 @@ async fn open_disk(data: &Path, patience: Duration) -> io::Result<RealDisk> {
                 }
                 if !told {
                     let (seconds, data) = (patience.as_secs(), data.display());
-                    tracing::warn!(%data, seconds, "another process holds the data; waiting for its end");
+                    tracing::warn!(%data, seconds, "the data directory is locked by another process; waiting for it to exit");
                     told = true;
                 }
                 tokio::time::sleep(LOCK_EVERY).await;
@@ -65,12 +65,15 @@ pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Part
     } = prepared;
     let disk = open_disk(&config.data, patience).await.map_err(|e| {
         Fatal::new(format!(
-            "the directory {} cannot be used for the data: {e} [setting: FLOWER_DATA]",
+            "cannot use data directory {}: {e} [setting: FLOWER_DATA]",
             config.data.display()
         ))
     })?;
-    let env = Env::real(Arc::new(disk))
-        .map_err(|e| Fatal::new(format!("the system gives no randomness: {e}")))?;
+    let env = Env::real(Arc::new(disk)).map_err(|e| {
+        Fatal::new(format!(
+            "cannot read the system's random number generator: {e}"
+        ))
+    })?;
     follow_tokens(&env, tokens.clone());
     let at = |port| SocketAddr::new(config.listen, port);
     let host = config
@@ -89,6 +92,7 @@ pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Part
             group: config.group,
         },
         consensus: ConsensusSettings {
+            advertise: Some(config.advertise.clone()),
             snapshot_after_log_bytes: config.snapshot_after_log_bytes,
             recent_bytes: plan.recent_bytes,
             ..ConsensusSettings::new(at(config.ports.peer), tokens.clone())
@@ -122,13 +126,13 @@ fn follow_tokens(env: &Env, tokens: Arc<Tokens>) {
             }
             match tokens.reload() {
                 Ok(true) => {
-                    tracing::info!("the tokens have changed");
+                    tracing::info!("tokens reloaded");
                     told = None;
                 }
                 Ok(false) => told = None,
                 // Once: it stays so until somebody mends the files.
                 Err(why) if told.as_ref() != Some(&why) => {
-                    tracing::warn!(%why, "the tokens in force stay as they were");
+                    tracing::warn!(%why, "cannot reload tokens; keeping the current ones");
                     told = Some(why);
                 }
                 Err(_) => {}

@@ -118,7 +118,7 @@ fn probe(disk: &dyn Disk, file: FileName) -> Result<Option<u64>, OpenError> {
             found,
             known: FORMAT,
         }),
-        Stored::Foreign => Err(OpenError::damaged(file, "it is no file of this program")),
+        Stored::Foreign => Err(OpenError::damaged(file, "it is not a Flower data file")),
     }
 }
 

@@ -53,14 +53,20 @@ pub struct Identity {
     /// more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub went_back: Option<u64>,
+    /// The peer address that the node advertised when it last ran on this directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub advertised: Option<String>,
+    /// The source's cluster id, from the start of a fork until the new address is recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub forked_from: Option<ClusterId>,
 }
 
 /// What is wrong with a member whose log went back behind what it had told to have.
 pub fn went_back(acknowledged: u64) -> String {
     format!(
-        "this member had told its leader that it had the log up to {acknowledged}, and no longer \
-         has it: its disk loses what it has synced, or its volume was put back to an earlier \
-         time. Replace the member: give the node an empty volume, and look at the disk first"
+        "this member acknowledged the log up to entry {acknowledged} and no longer has it: \
+         the disk lost synced writes, or the volume was restored to an earlier state. Check \
+         the disk, then replace the member by giving the node an empty volume"
     )
 }
 
@@ -128,8 +134,8 @@ pub struct DirReport {
 pub enum AdoptError {
     /// It belongs to another one.
     #[error(
-        "this volume belongs to cluster {ours}, not to {theirs}: its data would be mixed up. \
-         Give the node an empty volume, or the volume to its own cluster"
+        "this volume belongs to cluster {ours}, not to {theirs}. Give the node an empty \
+         volume, or return the volume to its own cluster"
     )]
     OtherCluster {
         /// The cluster on the volume.
@@ -176,8 +182,8 @@ impl DataDir {
             Ok(result) => result,
             Err(panic) => Ok(Opened::Broken {
                 why: format!(
-                    "the files cannot be opened ({}). Their data must be taken for lost: \
-                     replace the member",
+                    "cannot open the data files ({}). Treat their data as lost and replace \
+                     the member",
                     panic_text(&*panic)
                 ),
                 identity: identity(),
@@ -220,8 +226,8 @@ impl DataDir {
         if voted || bounds.last.is_some() || files.state.applied().is_some() {
             return Ok(Opened::Broken {
                 why: format!(
-                    "{FILE} is missing, but the directory holds data: whose it is cannot be told. \
-                     Restore the file or replace the member"
+                    "{FILE} is missing, so the owner of the data in this directory is \
+                     unknown. Restore the file or replace the member"
                 ),
                 identity: None,
             });
@@ -238,6 +244,8 @@ impl DataDir {
                 given_up: BTreeMap::new(),
                 outlived_by: None,
                 went_back: None,
+                advertised: None,
+                forked_from: None,
             },
         };
         dir.save(&dir.identity).map_err(|e| OpenError::Io {
@@ -262,9 +270,8 @@ impl DataDir {
         if let Some(recovery) = identity.outlived_by {
             return Ok(Opened::Broken {
                 why: format!(
-                    "the group was recovered without this member ({recovery}): its data is of the \
-                     group's earlier life and must never take part again. Give the node an empty \
-                     volume"
+                    "the group was recovered without this member ({recovery}), so its data \
+                     can no longer be used. Give the node an empty volume"
                 ),
                 identity: Some(identity),
             });
@@ -283,7 +290,10 @@ impl DataDir {
             {
                 return Err(OpenError::damaged(
                     file,
-                    format_args!("it is missing, but this is member {}", identity.member),
+                    format_args!(
+                        "it is missing from the directory of member {}",
+                        identity.member
+                    ),
                 ));
             }
         }
@@ -401,6 +411,41 @@ impl DataDir {
         })
     }
 
+    /// Durably records the peer address at which the directory is in use.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub fn set_advertised(&mut self, address: &str) -> Result<(), Fatal> {
+        let identity = Identity {
+            advertised: Some(address.to_owned()),
+            forked_from: None,
+            ..self.identity.clone()
+        };
+        if identity == self.identity {
+            return Ok(());
+        }
+        self.replace(identity)
+    }
+
+    /// Durably moves the directory to a new cluster and drops the old one's recovery history.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub fn fork(&mut self, cluster: &ClusterId) -> Result<(), Fatal> {
+        let Identity {
+            forked_from,
+            cluster: old,
+            ..
+        } = self.identity.clone();
+        self.replace(Identity {
+            forked_from: forked_from.or(old),
+            cluster: Some(cluster.clone()),
+            recovery: None,
+            given_up: BTreeMap::new(),
+            ..self.identity.clone()
+        })
+    }
+
     fn replace(&mut self, identity: Identity) -> Result<(), Fatal> {
         self.save(&identity)?;
         self.identity = identity;
@@ -474,8 +519,8 @@ fn misfit(files: &Files) -> Option<String> {
     let text = |p: Option<LogPosition>| p.map_or_else(|| "nothing".to_owned(), |p| p.to_string());
     if bounds.last < applied && applied != installed {
         return Some(format!(
-            "{} has applied {}, but {} ends at {}: it lost what it had made durable. \
-             Replace the member",
+            "{} has applied {}, but {} ends at {}: synced writes were lost. Replace the \
+             member",
             FileName::State,
             text(applied),
             FileName::Log,
@@ -484,7 +529,7 @@ fn misfit(files: &Files) -> Option<String> {
     }
     if bounds.purged.map(|p| p.index) > applied.map(|p| p.index) {
         return Some(format!(
-            "{} has applied {}, but {} begins only behind {}: what lies between is lost. \
+            "{} has applied {}, but {} starts after {}: the entries in between are lost. \
              Replace the member",
             FileName::State,
             text(applied),
@@ -511,7 +556,7 @@ fn read_identity(disk: &dyn Disk) -> Result<Option<Identity>, OpenError> {
             found,
             known: FORMAT,
         }),
-        None => Err(OpenError::damaged(FILE, "it tells no format")),
+        None => Err(OpenError::damaged(FILE, "it has no format version")),
     }
 }
 
@@ -520,5 +565,5 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("a panic without a text").to_owned()
+    text.unwrap_or("panic without a message").to_owned()
 }

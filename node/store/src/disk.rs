@@ -173,7 +173,7 @@ impl RealDisk {
     /// When another process uses it (`WouldBlock`), or the system refuses.
     pub fn open(dir: impl Into<PathBuf>) -> io::Result<Self> {
         let dir = dir.into();
-        fs::create_dir_all(&dir).map_err(|e| about(&dir, "cannot be made", &e))?;
+        fs::create_dir_all(&dir).map_err(|e| about(&dir, "cannot be created", &e))?;
         let path = dir.join("flower.lock");
         let lock = OpenOptions::new()
             .create(true)
@@ -185,7 +185,7 @@ impl RealDisk {
             fs::TryLockError::WouldBlock => io::Error::new(
                 io::ErrorKind::WouldBlock,
                 format!(
-                    "{} is used by another process; stop that one, or name another directory \
+                    "{} is used by another process; stop it or choose another directory \
                      (setting FLOWER_DATA)",
                     dir.display()
                 ),

@@ -18,7 +18,8 @@ impl Fatal {
         let advice = if cause.contains("os error 28") || cause.contains("No space left") {
             "The volume is full: enlarge it or free space on it, then start the node again"
         } else {
-            "The node stops; nothing that it acknowledged is lost while a majority of the group lives"
+            "The node will exit; no acknowledged write is lost while a majority of the group \
+             survives"
         };
         Self(format!("{file}: {what} failed: {cause}. {advice}"))
     }
@@ -34,8 +35,8 @@ impl Fatal {
 pub enum OpenError {
     /// Written by another version of the program.
     #[error(
-        "{file} has format {found}; this version knows only format {known}. The file is left \
-         untouched: start it with the version that wrote it"
+        "{file} has format {found}; this version supports only format {known}. The file is \
+         left untouched; run the version that wrote it"
     )]
     UnknownFormat {
         /// The file.
@@ -46,7 +47,7 @@ pub enum OpenError {
         known: u64,
     },
     /// The bytes are not what this program writes.
-    #[error("{file} cannot be read: {why}. Its data must be taken for lost: replace the member")]
+    #[error("{file} cannot be read: {why}. Treat its data as lost and replace the member")]
     Damaged {
         /// The file.
         file: FileName,

@@ -43,7 +43,7 @@ struct Trailer {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ImageError {
     /// Damaged, cut short, out of order, or of another format. The state is as it was.
-    #[error("the image is refused: {0}. The state is unchanged; another image may be sent")]
+    #[error("snapshot rejected: {0}. The state is unchanged, and the transfer can be retried")]
     Refused(String),
     /// The disk failed.
     #[error(transparent)]
@@ -58,7 +58,7 @@ fn refused(why: impl Into<String>) -> ImageError {
 fn decoded<T: serde::de::DeserializeOwned>(what: &str, bytes: &[u8]) -> Result<T, ImageError> {
     match postcard::take_from_bytes(bytes) {
         Ok((value, [])) => Ok(value),
-        Ok(_) => Err(refused(format!("bytes behind the end of its {what}"))),
+        Ok(_) => Err(refused(format!("trailing bytes after its {what}"))),
         Err(e) => Err(refused(format!("its {what} is damaged: {e}"))),
     }
 }
@@ -70,13 +70,13 @@ fn open_frame(frame: &[u8]) -> Result<(u8, &[u8]), ImageError> {
         )));
     }
     let Some((content, hash)) = frame.split_last_chunk::<HASH_BYTES>() else {
-        return Err(refused("a frame is cut short"));
+        return Err(refused("a frame is truncated"));
     };
     if xxh3_64(content) != u64::from_be_bytes(*hash) {
         return Err(refused("a frame's checksum does not match"));
     }
     match content.split_first() {
         Some((kind, body)) => Ok((*kind, body)),
-        None => Err(refused("a frame is cut short")),
+        None => Err(refused("a frame is truncated")),
     }
 }

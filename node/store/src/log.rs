@@ -152,7 +152,7 @@ impl Log {
         }
         assert!(
             bounds.purged.map(|purged| purged.index) <= index,
-            "the log is purged up to {:?}; it cannot be cut after {index:?}",
+            "the log is purged up to {:?}; it cannot be truncated after {index:?}",
             bounds.purged
         );
         let last = match index {
@@ -211,7 +211,7 @@ impl Log {
             && !is_broken(Break::PurgePastCheckpoint)
         {
             return Err(Fatal::new(format!(
-                "purging the log up to {upto} was asked, but the state is durable only up to {}",
+                "cannot purge the log up to {upto}: the state is durable only up to {}",
                 behind
                     .position()
                     .map_or_else(|| "nothing".to_owned(), |p| p.to_string())

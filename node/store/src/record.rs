@@ -52,7 +52,7 @@ pub enum Payload {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadRecord {
     /// Of another version of the program.
-    #[error("log record of format {0}; this version knows only format {FORMAT}")]
+    #[error("log record of format {0}; this version supports only format {FORMAT}")]
     UnknownFormat(u8),
     /// Damaged on disk or on the way.
     #[error("damaged log record: {0}")]
@@ -116,7 +116,7 @@ impl LogRecord {
             .split_last_chunk::<CHECKSUM_BYTES>()
             .filter(|(body, _)| body.len() >= HEAD_BYTES)
         else {
-            return Err(damaged("it is cut short"));
+            return Err(damaged("it is truncated"));
         };
         if xxh3_64(body) != u64::from_be_bytes(*sum) {
             return Err(damaged("its checksum does not match"));

@@ -100,8 +100,10 @@ mod switched {
         static REACHED: RefCell<BTreeMap<&'static str, u64>> = const { RefCell::new(BTreeMap::new()) };
     }
 
-    /// Whether this thread's world has this break.
+    /// Whether this thread's simulation has this bug injected.
     pub fn is_broken(what: Break) -> bool {
+        // The release build checks that its binaries lack this string.
+        std::hint::black_box("flower-simulator-hooks");
         BROKEN.get() == Some(what)
     }
 

@@ -338,10 +338,10 @@ impl State {
     pub(crate) fn replace_file(&mut self) -> Result<Checkpointed, Fatal> {
         self.open.seal();
         let opened = backend::open(&*self.disk, FILE, self.cache_bytes, &make_tables)
-            .map_err(|e| Fatal::with(FILE, "taking an image into use", e))?;
+            .map_err(|e| Fatal::with(FILE, "opening an installed snapshot", e))?;
         self.open = Arc::new(opened.open);
         self.cache = Arc::new(ValueCache::new(self.value_cache_bytes));
-        self.publish("taking an image into use")?;
+        self.publish("opening an installed snapshot")?;
         self.standing = self.views.newest().standing().clone();
         self.durable = self.standing.applied;
         self.measured = None;
@@ -412,7 +412,7 @@ pub(crate) fn make_tables(txn: &WriteTransaction) -> Result<(), redb::Error> {
 
 pub(crate) fn put_standing(txn: &WriteTransaction, standing: &Standing) -> Result<(), redb::Error> {
     let bytes = postcard::to_stdvec(standing)
-        .map_err(|e| redb::Error::Corrupted(format!("the standing cannot be encoded: {e}")))?;
+        .map_err(|e| redb::Error::Corrupted(format!("cannot encode the state metadata: {e}")))?;
     txn.open_table(OWN)?.insert(own::STANDING, &bytes[..])?;
     Ok(())
 }

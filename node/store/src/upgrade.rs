@@ -68,7 +68,7 @@ fn carry_over(txn: &WriteTransaction) -> Result<(), redb::Error> {
     }
     let old = match txn.open_table(OWN)?.get(own::STANDING)? {
         Some(raw) => postcard::from_bytes::<OldStanding>(raw.value())
-            .map_err(|_| redb::Error::Corrupted("the standing is damaged".into()))?,
+            .map_err(|_| redb::Error::Corrupted("the state metadata is damaged".into()))?,
         None => return Ok(()),
     };
     state::put_standing(txn, &old.into())

@@ -114,7 +114,9 @@ impl StateView {
         let own = txn.open_table(OWN)?;
         let damaged = |what: &str| redb::Error::Corrupted(format!("the {what} is damaged"));
         let standing: Standing = match own.get(own::STANDING)? {
-            Some(raw) => postcard::from_bytes(raw.value()).map_err(|_| damaged("standing"))?,
+            Some(raw) => {
+                postcard::from_bytes(raw.value()).map_err(|_| damaged("state metadata"))?
+            }
             None => Standing::default(),
         };
         let membership = match own.get(own::MEMBERSHIP)? {

@@ -64,7 +64,7 @@ fn log_records() {
             }
             Err(BadRecord::UnknownFormat(_)) => Depth::Header,
             Err(BadRecord::Damaged(why)) => {
-                let header = ["empty", "cut short", "checksum"];
+                let header = ["empty", "truncated", "checksum"];
                 match header.iter().any(|word| why.contains(word)) {
                     true => Depth::Header,
                     false => Depth::Body,
@@ -158,7 +158,7 @@ fn images() {
             continue;
         }
         let is_deep = match got {
-            Err(why) => !why.contains("checksum does") && !why.contains("cut short"),
+            Err(why) => !why.contains("checksum does") && !why.contains("truncated"),
             // It ended early: no trailer.
             Ok(false) => true,
             Ok(true) => panic!("another image than the one that was sent became whole"),

@@ -233,7 +233,7 @@ fn read_row(space: Space, rows: &mut Rows) -> Result<Option<Row>, Fatal> {
 fn unreadable(space: Space, error: impl std::fmt::Display) -> Fatal {
     Fatal::with(
         FileName::State,
-        format_args!("reading table {space} for an image"),
+        format_args!("reading table {space} for a snapshot"),
         error,
     )
 }

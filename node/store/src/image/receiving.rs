@@ -73,7 +73,7 @@ impl Receiving {
     /// # Errors
     /// When the disk fails.
     pub fn start(disk: Arc<dyn Disk>, cache_bytes: u64) -> Result<Self, Fatal> {
-        let failed = |e: &dyn std::fmt::Display| Fatal::with(FILE, "beginning an image", e);
+        let failed = |e: &dyn std::fmt::Display| Fatal::with(FILE, "starting a snapshot", e);
         disk.remove(FILE).map_err(|e| failed(&e))?;
         let found = backend::open(&*disk, FILE, cache_bytes, &state::make_tables)
             .map_err(|e| failed(&e))?;
@@ -95,7 +95,7 @@ impl Receiving {
     /// # Errors
     /// When the disk fails.
     pub fn remove_stray(disk: &dyn Disk) -> Result<(), Fatal> {
-        let failed = |e| Fatal::with(FILE, "removing an unfinished image", e);
+        let failed = |e| Fatal::with(FILE, "removing an incomplete snapshot", e);
         if disk.len(FILE).map_err(failed)?.is_some() {
             disk.remove(FILE).map_err(failed)?;
         }
@@ -139,7 +139,7 @@ impl Receiving {
 
     fn take_header(&mut self, body: &[u8]) -> Result<(), ImageError> {
         let Some(rest) = body.strip_prefix(&MAGIC[..]) else {
-            return Err(refused("it is no image of this program"));
+            return Err(refused("it is not a Flower snapshot"));
         };
         match rest.split_first() {
             Some((&FORMAT, rest)) => {
@@ -147,28 +147,28 @@ impl Receiving {
                 Ok(())
             }
             Some((other, _)) => Err(refused(format!(
-                "it has format {other}; this version knows only format {FORMAT}"
+                "it has format {other}; this version supports only format {FORMAT}"
             ))),
-            None => Err(refused("its header is cut short")),
+            None => Err(refused("its header is truncated")),
         }
     }
 
     fn take_run(&mut self, mut body: &[u8]) -> Result<(), ImageError> {
         if self.partial.is_some() {
-            return Err(refused("a large value is cut short"));
+            return Err(refused("a large value is truncated"));
         }
         let space = self.take_space(&mut body)?;
         let mut rows = Vec::new();
         while !body.is_empty() {
             if body.remaining() < 8 {
-                return Err(refused("a run is cut short"));
+                return Err(refused("a run of records is truncated"));
             }
             let (key, value) = (body.get_u32() as usize, body.get_u32() as usize);
             let Some((row, rest)) = key
                 .checked_add(value)
                 .and_then(|size| body.split_at_checked(size))
             else {
-                return Err(refused("a run is cut short"));
+                return Err(refused("a run of records is truncated"));
             };
             rows.push(row.split_at(key));
             body = rest;
@@ -179,17 +179,17 @@ impl Receiving {
     fn take_piece(&mut self, mut body: &[u8]) -> Result<(), ImageError> {
         let space = self.take_space(&mut body)?;
         if body.remaining() < 5 {
-            return Err(refused("a piece is cut short"));
+            return Err(refused("a part of a value is truncated"));
         }
         let last = body.get_u8() == 1;
         let length = body.get_u32() as usize;
         let Some((key, part)) = body.split_at_checked(length) else {
-            return Err(refused("a piece is cut short"));
+            return Err(refused("a part of a value is truncated"));
         };
         let mut value = match self.partial.take() {
             None => Vec::new(),
             Some((s, k, value)) if s == space && k == key => value,
-            Some(_) => return Err(refused("a large value is cut short")),
+            Some(_) => return Err(refused("a large value is truncated")),
         };
         value.extend_from_slice(part);
         if value.len() as u64 > VALUE_BYTES {
@@ -221,7 +221,7 @@ impl Receiving {
     fn insert(&mut self, space: Space, rows: &[(&[u8], &[u8])]) -> Result<(), ImageError> {
         let failed = |e: redb::Error| match e {
             redb::Error::UnorderedKey => refused("its keys are out of order"),
-            other => Fatal::with(FILE, "receiving an image", other).into(),
+            other => Fatal::with(FILE, "receiving a snapshot", other).into(),
         };
         let txn = self.transaction().map_err(failed)?;
         append(txn, space, rows).map_err(failed)?;
@@ -248,7 +248,7 @@ impl Receiving {
         match self.txn.take() {
             Some(txn) => txn
                 .commit()
-                .map_err(|e| Fatal::with(FILE, "receiving an image", e)),
+                .map_err(|e| Fatal::with(FILE, "receiving a snapshot", e)),
             None => Ok(()),
         }
     }
@@ -256,7 +256,7 @@ impl Receiving {
     fn take_trailer(&mut self, body: &[u8]) -> Result<(), ImageError> {
         let trailer: Trailer = decoded("trailer", body)?;
         if self.partial.is_some() {
-            return Err(refused("a large value is cut short"));
+            return Err(refused("a large value is truncated"));
         }
         let told = self.header.as_ref().map(|header| header.totals);
         if trailer.hash != self.hash.digest128()
@@ -264,7 +264,8 @@ impl Receiving {
             || told != Some(self.totals)
         {
             return Err(refused(
-                "what came is not what its header and trailer tell; frames are missing or changed",
+                "its contents do not match its header and trailer; frames are missing or \
+                 changed",
             ));
         }
         self.commit()?;
@@ -295,7 +296,7 @@ impl Verified {
         state.usable()?;
         let images = state.view().images_received() + 1;
         if let Err(e) = self.finish(images) {
-            return Err(state.fail("making an image durable", e));
+            return Err(state.fail("syncing a snapshot", e));
         }
         self.receiving.close();
         let disk = &self.receiving.disk;
@@ -303,7 +304,7 @@ impl Verified {
             .rename(FILE, FileName::State)
             .and_then(|()| disk.sync_dir());
         if let Err(e) = renamed {
-            return Err(state.fail("putting an image in the state's place", e));
+            return Err(state.fail("replacing the state with a snapshot", e));
         }
         state.replace_file()
     }
@@ -314,7 +315,7 @@ impl Verified {
         let header = receiving
             .header
             .take()
-            .ok_or_else(|| redb::Error::Corrupted("an image without a header".into()))?;
+            .ok_or_else(|| redb::Error::Corrupted("the snapshot has no header".into()))?;
         let mut txn = receiving.open_file()?.db.begin_write()?;
         txn.set_durability(Durability::Immediate)?;
         txn.set_quick_repair(true);

@@ -156,11 +156,7 @@ pub(super) fn load(open: &OpenFile) -> Result<Tail, OpenError> {
         None => None,
     };
     let disk_bytes = match ends.bytes {
-        Some(raw) => u64::from_be_bytes(
-            raw[..]
-                .try_into()
-                .map_err(|_| damaged("the sum of bytes"))?,
-        ),
+        Some(raw) => u64::from_be_bytes(raw[..].try_into().map_err(|_| damaged("the byte count"))?),
         None => 0,
     };
     let last = match ends.last {

@@ -56,7 +56,7 @@ async fn no_image_is_begun_while_the_one_before_it_is_installed_though_its_sende
         let again = tokio::time::timeout(2 * second, send(&lead, &other)).await;
         let why = again.expect("a second image is taken").unwrap_err();
         // What is still sent can reset the connection before the reason is read.
-        told |= why.to_string().contains("another image");
+        told |= why.to_string().contains("another snapshot");
         tokio::time::sleep(second / 5).await;
     }
     assert!(told, "nobody says why");

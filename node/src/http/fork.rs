@@ -1,0 +1,48 @@
+//! The admin route that turns a copied data directory into a new cluster.
+
+use std::sync::Arc;
+
+use axum::{
+    extract::{Request, State},
+    response::Response,
+};
+use flower_api::{
+    admin::{Done, Fork, code},
+    wire::Problem,
+};
+
+use super::{
+    Front,
+    admin::{BODY, answer},
+    body,
+};
+use crate::consensus::Copied;
+
+impl Front {
+    /// Enables the fork route for a node that started on a copy.
+    pub(crate) fn allow_fork(&self, copied: Arc<Copied>) {
+        self.0.copied.get_or_init(|| copied);
+    }
+}
+
+pub(super) async fn fork(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let call: Fork = body::json(&bytes)?;
+        if let Some(copied) = front.0.copied.get() {
+            copied.clone().fork(&front.0.env, call).await?;
+            return Ok(Done {
+                configuration: None,
+            });
+        }
+        let service = front.service()?;
+        let me = service.consensus.me();
+        // A retry that arrives after the restart.
+        if me.member == call.member && me.cluster() == Some(call.cluster) {
+            return Ok(service.done());
+        }
+        let why = "this node's data is not a copy; copy the data directory and start a node on \
+                   it at another address first";
+        Err(Problem::new(409, code::UNSAFE, "Fork refused", why).into())
+    })
+    .await
+}
