@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use futures::future::BoxFuture;
 
 use crate::deploy::helm;
+use crate::host::on_path;
 use crate::paths::{Paths, root, target};
 use crate::programs;
 use crate::run::{run, run_in};
@@ -149,8 +150,17 @@ async fn alert_rules() -> Result<String> {
     Ok(format!("{} files of rule tests", files.len()))
 }
 
-/// The programs must be there, also when no cluster is up.
+/// Builds Helm if it is missing.
 async fn prepare() -> Result<()> {
-    crate::host::packages().await?;
-    programs::build_missing().await
+    programs::build_if(|program| program == "helm").await
+}
+
+/// Why this host cannot run a check, if it lacks a tool.
+pub fn missing_tool(check: &str) -> Option<&'static str> {
+    let helm = programs::path("helm").is_ok_and(|path| path.exists());
+    match check {
+        "helm-lint" | "helm-templates" if !helm && !on_path("go") => Some("needs Go to build Helm"),
+        "alert-rules" if !on_path("promtool") => Some("needs promtool"),
+        _ => None,
+    }
 }

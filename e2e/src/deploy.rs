@@ -1,27 +1,31 @@
 //! What stands on the cluster: images, charts, Prometheus, the example. Each is done when its
 //! folder exists; what is missing is said.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
+use crate::flavor::Flavor;
 use crate::kube::{containerd, kubectl, kubectl_apply, prometheus};
 use crate::net::{Node, PROMETHEUS_PORT};
-use crate::paths::{Paths, root, target};
+use crate::paths::{Paths, root};
 use crate::progress::{note, step, wait_for};
 use crate::run::run;
 use crate::{image, programs};
 
 /// The namespace of the operator.
 pub const OPERATOR_NAMESPACE: &str = "flower-system";
+/// The chart and release of the CRD.
+pub const CRDS: &str = "flower-crds";
 /// The release and Deployment of the operator.
 pub const OPERATOR: &str = "flower-operator";
 
 /// Installs everything on a running Kubernetes; says whether the example runs.
 pub async fn up(paths: &Paths) -> Result<bool> {
-    let archives = image::build_all().await?;
+    let archives = image::build_all(Flavor::Test).await?;
     import(paths, &archives).await?;
     step("Prometheus", async {
         kubectl_apply(paths, include_str!("../manifests/monitoring.yaml")).await?;
@@ -76,7 +80,7 @@ async fn restart_clusters(paths: &Paths) -> Result<()> {
 
 /// The digest of an image's archive.
 fn digest(name: &str) -> Result<String> {
-    let archive = target().join("images").join(format!("{name}.tar"));
+    let archive = Flavor::Test.archive(name);
     let content =
         std::fs::read(&archive).with_context(|| format!("reading {}", archive.display()))?;
     Ok(crate::hex(&Sha256::digest(&content))[..16].to_owned())
@@ -119,7 +123,8 @@ pub async fn helm(paths: &Paths, args: &[&str]) -> Result<String> {
 /// Installs or updates both charts; the image's digest on the pods restarts an operator whose
 /// image changed under the same tag.
 pub async fn charts(paths: &Paths) -> Result<()> {
-    install(paths, "flower-crds", &[]).await?;
+    let charts = root().join("charts");
+    install(paths, CRDS, &charts.join(CRDS), &[]).await?;
     let label = format!(
         "label --overwrite namespace {OPERATOR_NAMESPACE} pod-security.kubernetes.io/enforce=restricted"
     );
@@ -128,21 +133,17 @@ pub async fn charts(paths: &Paths) -> Result<()> {
         "podAnnotations.e2e\\.flowerdb\\.dev/image={}",
         digest(OPERATOR)?
     );
-    install(
-        paths,
-        OPERATOR,
-        &["--wait", "--timeout", "3m", "--set-string", &image],
-    )
-    .await
+    let values = [&*image, &Flavor::Test.helm_values()];
+    install(paths, OPERATOR, &charts.join(OPERATOR), &values).await
 }
 
-/// Installs or updates one chart under its own name.
-async fn install(paths: &Paths, chart: &str, more: &[&str]) -> Result<()> {
-    let folder = root().join("charts").join(chart).display().to_string();
-    let line = format!(
-        "upgrade --install {chart} {folder} --namespace {OPERATOR_NAMESPACE} --create-namespace"
-    );
-    let args: Vec<_> = line.split(' ').chain(more.iter().copied()).collect();
+/// Installs or upgrades a release with exactly these values, and waits for it.
+pub async fn install(paths: &Paths, release: &str, chart: &Path, values: &[&str]) -> Result<()> {
+    let chart = chart.display().to_string();
+    let mut args = vec!["upgrade", "--install", release, &chart, "--reset-values"];
+    args.extend(["--namespace", OPERATOR_NAMESPACE, "--create-namespace"]);
+    args.extend(["--wait", "--timeout", "3m"]);
+    args.extend(values.iter().flat_map(|value| ["--set-string", value]));
     helm(paths, &args).await.map(drop)
 }
 

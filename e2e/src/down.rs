@@ -5,7 +5,11 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use nix::mount::{MntFlags, umount2};
+use nix::mount::MntFlags;
+#[cfg(target_os = "linux")]
+use nix::mount::umount2;
+#[cfg(not(target_os = "linux"))]
+use nix::mount::unmount as umount2;
 
 use crate::kube::network;
 use crate::net::Node;

@@ -46,11 +46,11 @@ const CONTROLLERS: &[&str] = &["cpu", "cpuset", "memory", "pids", "devices", "fr
 pub fn check(paths: &Paths) -> Result<()> {
     let mut wrong = Vec::new();
     if !nix::unistd::geteuid().is_root() {
-        wrong.push("this needs root: it makes a bridge, mounts and cgroups".to_owned());
+        wrong.push("root is required to create a bridge, mounts and cgroups".to_owned());
     }
     if std::env::consts::ARCH != "x86_64" {
         wrong.push(format!(
-            "only x86-64 is tried, this is {}",
+            "only x86-64 is supported, and this is {}",
             std::env::consts::ARCH
         ));
     }
@@ -84,6 +84,9 @@ pub fn check(paths: &Paths) -> Result<()> {
     if let Err(error) = cgroup_roots() {
         wrong.push(error.to_string());
     }
+    if !on_path("apt-get") && !missing_packages().is_empty() {
+        wrong.push(format!("install {}", missing_packages().join(", ")));
+    }
     let memory = memory_total();
     if memory < 6 << 30 {
         wrong.push(format!(
@@ -108,7 +111,7 @@ pub fn check(paths: &Paths) -> Result<()> {
         wrong = conflicts(paths);
     }
     if !wrong.is_empty() {
-        bail!("this machine cannot serve:\n  - {}", wrong.join("\n  - "));
+        bail!("this host cannot run Kubernetes: {}", wrong.join("; "));
     }
     Ok(())
 }
@@ -153,8 +156,7 @@ fn conflicts(paths: &Paths) -> Vec<String> {
     wrong
 }
 
-/// Installs the Debian packages that are missing, saying so first.
-pub async fn packages() -> Result<()> {
+fn missing_packages() -> Vec<&'static str> {
     let there = |files: &[&str], any: bool| {
         if any {
             files.iter().any(|f| Path::new(f).exists())
@@ -162,19 +164,18 @@ pub async fn packages() -> Result<()> {
             files.iter().all(|f| Path::new(f).exists())
         }
     };
-    let missing: Vec<_> = PACKAGES
+    PACKAGES
         .iter()
         .filter(|(name, files)| !there(files, matches!(*name, "iproute2" | "xfsprogs")))
         .map(|(name, _)| *name)
-        .collect();
+        .collect()
+}
+
+/// Installs the missing Debian packages.
+pub async fn packages() -> Result<()> {
+    let missing = missing_packages();
     if missing.is_empty() {
         return Ok(());
-    }
-    if !on_path("apt-get") {
-        bail!(
-            "missing programs of these Debian packages, and there is no apt-get: {}",
-            missing.join(", ")
-        );
     }
     note(&format!(
         "installing Debian packages: {}",
@@ -225,7 +226,8 @@ pub fn cgroup_roots() -> Result<Vec<PathBuf>> {
     Ok(roots.collect())
 }
 
-fn on_path(program: &str) -> bool {
+/// Whether a program is on the PATH.
+pub fn on_path(program: &str) -> bool {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path).any(|folder| folder.join(program).is_file())
 }
@@ -248,7 +250,13 @@ fn free_gib(folder: &Path) -> u64 {
         .ancestors()
         .find(|path| path.exists())
         .unwrap_or_else(|| Path::new("/"));
-    nix::sys::statvfs::statvfs(there).map_or(0, |stat| {
-        (stat.blocks_available() * stat.fragment_size()) >> 30
-    })
+    free_bytes(there).unwrap_or(0) >> 30
+}
+
+/// Free space of the file system that holds `folder`.
+pub fn free_bytes(folder: &Path) -> Result<u64> {
+    let stat = nix::sys::statvfs::statvfs(folder)?;
+    // The block count has 32 bits on macOS.
+    #[allow(clippy::useless_conversion)]
+    Ok(u64::from(stat.blocks_available()) * stat.fragment_size())
 }

@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use sha2::{Digest, Sha256};
 
-use crate::paths::{root, target, write_whole};
+use crate::flavor::Flavor;
+use crate::paths::write_whole;
 use crate::progress::step;
-use crate::run::{run, run_in};
+use crate::run::run;
 
 /// Who the programs run as: nobody that any host knows.
 const USER: &str = "65532:65532";
@@ -38,54 +39,35 @@ const WANTED: &[Wanted] = &[
     },
 ];
 
-/// The tag of an image of this workspace.
-pub fn tag(name: &str) -> String {
-    format!("flowerdb.dev/{name}:{}", env!("CARGO_PKG_VERSION"))
-}
-
-/// Builds the workspace's images; returns their archives.
-pub async fn build_all() -> Result<Vec<PathBuf>> {
-    let args = [
-        "build",
-        "--quiet",
-        // The whole workspace: with another selection, features and so all builds would differ.
-        "--workspace",
-        "--bins",
-    ];
-    step(
-        "building flower and flower-operator",
-        run_in(&root(), &[], "cargo", &args),
-    )
-    .await?;
+/// Builds the binaries and packs both images; returns their archives.
+pub async fn build_all(flavor: Flavor) -> Result<Vec<PathBuf>> {
+    ensure!(
+        cfg!(target_os = "linux"),
+        "images are packed from this host's binaries, which needs Linux; use the Dockerfile instead"
+    );
+    let binaries = flavor.compile().await?;
     let mut archives = Vec::new();
     for wanted in WANTED {
-        let archive = target().join("images").join(format!("{}.tar", wanted.name));
-        step(
-            &format!("image {}", tag(wanted.name)),
-            build(wanted, &archive),
-        )
-        .await?;
-        archives.push(archive);
+        let binary = binaries.join(wanted.binary);
+        let name = format!("image {}", flavor.image(wanted.name));
+        step(&name, build(wanted, &binary, flavor)).await?;
+        archives.push(flavor.archive(wanted.name));
     }
     Ok(archives)
 }
 
-/// The archives that are there already, if all are.
-pub fn built() -> Option<Vec<PathBuf>> {
-    let archives: Vec<_> = WANTED
-        .iter()
-        .map(|w| target().join("images").join(format!("{}.tar", w.name)))
-        .collect();
-    archives
-        .iter()
-        .all(|path| path.exists())
-        .then_some(archives)
+/// This host's architecture by its OCI name.
+fn architecture() -> &'static str {
+    match std::env::consts::ARCH {
+        "x86_64" => "amd64",
+        "aarch64" => "arm64",
+        other => other,
+    }
 }
 
-async fn build(wanted: &Wanted, archive: &Path) -> Result<()> {
+async fn build(wanted: &Wanted, binary: &Path, flavor: Flavor) -> Result<()> {
     let work = tempfile::tempdir()?;
     let stripped = work.path().join(wanted.binary);
-    let binary = target().join("debug").join(wanted.binary);
     run(
         "strip",
         &[
@@ -108,7 +90,7 @@ async fn build(wanted: &Wanted, archive: &Path) -> Result<()> {
     base.text("etc/group", "root:x:0:\nflower:x:65532:\n");
     base.text("etc/nsswitch.conf", "hosts: files dns\n");
     base.folder("tmp", 0o1777);
-    for library in libraries(&binary).await? {
+    for library in libraries(binary).await? {
         let content =
             std::fs::read(&library).with_context(|| format!("reading {}", library.display()))?;
         base.file(&library.to_string_lossy(), content, 0o755);
@@ -132,7 +114,12 @@ async fn build(wanted: &Wanted, archive: &Path) -> Result<()> {
         "Env": ["PATH=/usr/bin"],
         "Labels": labels,
     });
-    write_archive(archive, &tag(wanted.name), &config, &[base, own])
+    write_archive(
+        &flavor.archive(wanted.name),
+        &flavor.image(wanted.name),
+        &config,
+        &[base, own],
+    )
 }
 
 /// The image of the pods' sandbox: one static program.
@@ -238,7 +225,7 @@ fn write_archive(
         digests.push(format!("sha256:{digest}"));
     }
     let image = json!({
-        "architecture": "amd64",
+        "architecture": architecture(),
         "os": "linux",
         "created": "1970-01-01T00:00:00Z",
         "config": config,

@@ -9,10 +9,12 @@ use crate::paths::Paths;
 
 mod agent;
 mod charts;
+mod checks;
 mod cluster;
 mod collect;
 mod deploy;
 mod down;
+mod flavor;
 mod flower;
 mod host;
 mod http;
@@ -32,7 +34,7 @@ mod suite;
 mod tests;
 mod workload;
 
-/// A real Kubernetes on this machine, and the tests on it.
+/// Runs a local Kubernetes cluster, builds images and runs the test suites.
 #[derive(Parser)]
 #[command(name = "cargo e2e", version)]
 struct Cli {
@@ -42,38 +44,35 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Bring up Kubernetes, the operator and the example; goes on where an interrupted one stopped
+    /// Start Kubernetes, the operator and the example; resumes after an interruption
     Up {
         /// Stop once Kubernetes itself is up
         #[arg(long)]
         only_kubernetes: bool,
     },
-    /// Remove everything that `up` made
+    /// Remove everything that `up` created
     Down,
-    /// Show what runs, and how it is
+    /// Show the state of the local cluster
     Status,
-    /// Build the container images into `target/images`, and bring them into the nodes when there are any
+    /// Build release images into `target/images`, and load them into the local cluster if it is up
     Images,
-    /// Run every check and the cluster tests; brings the cluster up when it is not
+    /// Run the checks and the cluster tests; starts the local cluster if needed
     Test {
-        /// Also the cluster tests that CI leaves out
-        #[arg(long)]
-        all: bool,
-        /// List the cluster tests and stop
+        /// List the cluster tests and exit
         #[arg(long)]
         list: bool,
-        /// Only checks and tests whose name contains one of these
-        filter: Vec<String>,
+        #[command(flatten)]
+        options: suite::Options,
     },
-    /// kubectl on this cluster
+    /// Run kubectl against the local cluster
     Kubectl {
-        /// What kubectl is to do
+        /// Arguments for kubectl
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
-    /// helm on this cluster
+    /// Run helm against the local cluster
     Helm {
-        /// What helm is to do
+        /// Arguments for helm
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         args: Vec<String>,
     },
@@ -104,7 +103,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
         }
         Command::Status => status::show(&paths).await?,
         Command::Images => {
-            let archives = image::build_all().await?;
+            let archives = image::build_all(flavor::Flavor::Release).await?;
             if status::is_up(&paths) {
                 deploy::import(&paths, &archives).await?;
             }
@@ -115,15 +114,15 @@ async fn execute(command: Command) -> Result<ExitCode> {
         Command::Test { list: true, .. } => {
             for test in tests::ALL {
                 println!(
-                    "{:<26}{:<8}{}",
+                    "{:<26}{:<9}{}",
                     test.name,
-                    if test.in_ci { "CI" } else { "--all" },
+                    if test.in_ci { "default" } else { "--all" },
                     test.what
                 );
             }
         }
-        Command::Test { all, filter, .. } => {
-            let passed = suite::run(&paths, &suite::Options { all, filter }).await?;
+        Command::Test { options, .. } => {
+            let passed = suite::run(&paths, &options).await?;
             return Ok(if passed {
                 ExitCode::SUCCESS
             } else {

@@ -77,11 +77,16 @@ pub fn path(program: &str) -> Result<PathBuf> {
 
 /// Builds every program that is missing.
 pub async fn build_missing() -> Result<()> {
+    build_if(|_| true).await
+}
+
+/// Builds the missing programs that `wanted` accepts.
+pub async fn build_if(wanted: impl Fn(&str) -> bool) -> Result<()> {
     let mut missing = Vec::new();
     for module in MODULES {
         for (program, package) in module.programs {
             let path = path(program)?;
-            if !path.exists() {
+            if wanted(program) && !path.exists() {
                 missing.push((module, *program, *package, path));
             }
         }

@@ -46,6 +46,21 @@ pub async fn run_in<S: AsRef<OsStr>>(
     output(command, None).await
 }
 
+/// Runs a build with its progress shown on standard error.
+pub async fn show(mut command: Command) -> Result<()> {
+    let shown = shown(&command);
+    for name in of_our_own_build() {
+        command.env_remove(name);
+    }
+    command.stdin(Stdio::null()).kill_on_drop(true);
+    let status = command
+        .status()
+        .await
+        .with_context(|| format!("starting {shown}"))?;
+    anyhow::ensure!(status.success(), "{shown}: {status}");
+    Ok(())
+}
+
 /// Runs a prepared command to its end.
 pub async fn output(mut command: Command, input: Option<&str>) -> Result<String> {
     let shown = shown(&command);

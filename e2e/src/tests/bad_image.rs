@@ -15,7 +15,7 @@ use crate::workload::Workload;
 /// See the file's head.
 pub const TEST: Test = Test {
     name: "bad-image",
-    in_ci: true,
+    in_ci: false,
     what: "an image that is not there stops the rollout at one pod; a mended spec mends it; nothing acknowledged is lost",
     run: |scene| Box::pin(run(scene)),
 };

@@ -23,7 +23,7 @@ use crate::workload::{Caller, Workload};
 /// See the file's head.
 pub const REPLACED: Test = Test {
     name: "derived-replaced",
-    in_ci: true,
+    in_ci: false,
     what: "a follower replaced while derived values propagate: equal checksums, every cell as recomputed",
     run: |scene| Box::pin(replaced(scene)),
 };

@@ -4,11 +4,13 @@ use anyhow::Result;
 use futures::future::BoxFuture;
 
 use crate::cluster::Scene;
+use crate::flavor::Flavor;
 
 mod adoption;
 mod bad_image;
 mod cel;
 mod derived;
+mod dns_outage;
 mod drained;
 mod etcd_restored;
 mod faults;
@@ -25,11 +27,13 @@ mod quarter_hour;
 mod rbac;
 mod recover;
 mod refusals;
+mod release;
 mod restarts;
 mod scales;
 mod secrets;
 mod set_deleted;
 mod storage_full;
+mod upgrade;
 mod volume_lost;
 mod volume_wiped;
 mod watched;
@@ -44,6 +48,15 @@ pub struct Test {
     pub what: &'static str,
     /// Runs it; returns what it saw.
     pub run: fn(Scene) -> BoxFuture<'static, Result<String>>,
+}
+
+/// The images that a test installs in place of the test images.
+pub fn extra_images(test: &Test) -> &'static [Flavor] {
+    match test.name {
+        name if name == release::TEST.name => &[Flavor::Release],
+        name if name == upgrade::TEST.name => &[Flavor::Release, Flavor::Previous],
+        _ => &[],
+    }
 }
 
 /// All of them, in the order in which they run.
@@ -85,6 +98,9 @@ pub const ALL: &[Test] = &[
     faults::SLOW_DISK,
     faults::OPERATORS,
     faults::API_GONE,
+    dns_outage::TEST,
+    release::TEST,
+    upgrade::TEST,
     recover::VOLUMES,
     recover::NODES,
     etcd_restored::TEST,

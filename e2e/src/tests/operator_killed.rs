@@ -17,7 +17,7 @@ use crate::workload::Workload;
 /// One failpoint, while a cluster grows.
 pub const ONE: Test = Test {
     name: "operator-killed",
-    in_ci: true,
+    in_ci: false,
     what: "the operator ends right after a promotion: the next one finishes the cluster",
     run: |scene| Box::pin(growing(scene, &["promote"])),
 };

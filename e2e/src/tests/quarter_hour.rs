@@ -1,4 +1,4 @@
-//! The README's first quarter of an hour: its blocks are run as they stand, on the example.
+//! Runs the shell blocks of the Kubernetes tour against the example.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::run::run_with_input;
 pub const TEST: Test = Test {
     name: "quarter-hour",
     in_ci: true,
-    what: "the blocks of the README's first quarter of an hour, run in their order in one shell",
+    what: "the shell blocks of docs/tour.md, run in order in one shell",
     run: |scene| Box::pin(run(scene)),
 };
 
@@ -21,18 +21,18 @@ const BEGIN: &str = "<!-- quarter-hour: begin -->";
 const END: &str = "<!-- quarter-hour: end -->";
 
 async fn run(scene: Scene) -> Result<String> {
-    let text = std::fs::read_to_string(root().join("README.md"))?;
+    let text = std::fs::read_to_string(root().join("docs/tour.md"))?;
     let (_, rest) = text
         .split_once(BEGIN)
-        .context("the README has no begin mark")?;
-    let (part, _) = rest.split_once(END).context("the README has no end mark")?;
+        .context("the tour has no begin mark")?;
+    let (part, _) = rest.split_once(END).context("the tour has no end mark")?;
     let blocks = blocks(part);
     ensure!(!blocks.is_empty(), "there is no block between the marks");
     let mut script = "set -euo pipefail\n".to_owned();
     for (number, block) in blocks.iter().enumerate() {
         script.push_str(&format!("echo '--- block {}' >&2\n{block}\n", number + 1));
     }
-    // The README names the default state folder; the test may run with another.
+    // The tour names the default state folder; the test may run with another.
     let state = scene.cluster.paths.state().display().to_string();
     let script = script.replace("/var/lib/flower-e2e", &state);
     let shell = run_with_input("bash", &["-s"], &script);

@@ -96,7 +96,7 @@ async fn search(scene: &Scene) -> Result<String> {
                 .cluster
                 .kubectl(&["-n", &scene.namespace, "logs", &pod])
                 .await?;
-            ensure!(log.contains("tokens have changed"), "{pod} has not said so");
+            ensure!(log.contains("tokens reloaded"), "{pod} has not said so");
             Ok(())
         },
     )

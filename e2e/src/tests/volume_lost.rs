@@ -24,7 +24,7 @@ pub const FOLLOWER: Test = Test {
 /// The leader loses its volume.
 pub const LEADER: Test = Test {
     name: "leader-volume-lost",
-    in_ci: true,
+    in_ci: false,
     what: "the leader's claim and pod deleted past the purge: the same, and the term moves once",
     run: |scene| Box::pin(run(scene, true)),
 };

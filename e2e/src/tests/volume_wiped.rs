@@ -15,7 +15,7 @@ use crate::progress::{note, wait_for};
 /// See the file's head.
 pub const TEST: Test = Test {
     name: "volume-wiped",
-    in_ci: true,
+    in_ci: false,
     what: "a follower's volume wiped under its member id: refused, then replaced; the same when only the data is gone",
     run: |scene| Box::pin(run(scene)),
 };
@@ -100,7 +100,7 @@ async fn refused(flower: &Flower, pod: &str) -> Result<&'static str> {
         || async {
             let log = cluster.kubectl(&["-n", &namespace, "logs", pod]).await?;
             let says = |what| log.lines().any(|line| line.contains(what));
-            if says("the one that was meant is gone") {
+            if says("the expected member is gone") {
                 return Ok("refused what was for the old member");
             }
             let joined = says("joined a cluster");

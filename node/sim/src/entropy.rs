@@ -1,13 +1,14 @@
 //! The process's clock and randomness, taken over for threads that run a simulated world:
 //! libraries that ask the system (hashers, hyper's `date` header, QuickJS) get answers that
 //! follow from the seed. Other threads get the system's. Not for shipped programs.
+//! Linux only: elsewhere simulations run, but a seed may not replay exactly.
 
 use std::{
     cell::{Cell, RefCell},
     time::Duration,
 };
 
-use rand::{RngCore, SeedableRng, rngs::StdRng};
+use rand::{SeedableRng, rngs::StdRng};
 
 /// Seconds since 1970 at which simulated worlds begin.
 pub const BEGINNING_S: u64 = 1_700_000_000;
@@ -48,7 +49,9 @@ pub fn clock() -> Duration {
     NOW.get().unwrap_or_default()
 }
 
+#[cfg(target_os = "linux")]
 fn fill(bytes: &mut [u8]) -> bool {
+    use rand::RngCore;
     // A thread that ends has no generator any more.
     let filled = RNG.try_with(|rng| {
         let Ok(mut rng) = rng.try_borrow_mut() else {
@@ -63,6 +66,7 @@ fn fill(bytes: &mut [u8]) -> bool {
 ///
 /// # Safety
 /// As the system call: `buffer` has room for `length` bytes.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn getrandom(
     buffer: *mut libc::c_void,
@@ -84,6 +88,7 @@ pub unsafe extern "C" fn getrandom(
 ///
 /// # Safety
 /// As the system call: `time` is null or points to a `timespec`.
+#[cfg(target_os = "linux")]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn clock_gettime(
     clock: libc::clockid_t,
@@ -109,7 +114,7 @@ pub unsafe extern "C" fn clock_gettime(
     unsafe { libc::syscall(libc::SYS_clock_gettime, clock, time) as libc::c_int }
 }
 
-#[cfg(test)]
+#[cfg(all(test, target_os = "linux"))]
 mod tests {
     use std::{collections::HashSet, time::SystemTime};
 

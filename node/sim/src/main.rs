@@ -19,47 +19,45 @@ use flower_sim::{
 use flower_store::sabotage::Break;
 use serde::Serialize;
 
-/// Runs Flower's nodes in simulated worlds. One number makes a world: its cluster, clients,
-/// faults, and every choice of chance in it.
+/// Runs Flower's nodes in a deterministic simulation. A seed determines the cluster, the
+/// clients, the faults and every random choice.
 #[derive(Debug, Parser)]
 #[command(version)]
 struct Args {
-    /// The first seed; without it one is made from the hash of the committed tree, so that each
-    /// commit has seeds of its own, and the same ones however often it is tried.
+    /// The first seed. Derived from the hash of the committed tree by default.
     #[arg(long)]
     seed: Option<u64>,
-    /// How many seeds.
+    /// Number of seeds.
     #[arg(long, default_value_t = 1)]
     seeds: u64,
-    /// Seeds are run until so many seconds have passed; instead of --seeds.
+    /// Run seeds for this many seconds; overrides --seeds.
     #[arg(long)]
     budget: Option<u64>,
-    /// How long clients work under faults, seconds of the world's time.
+    /// Simulated seconds of load and faults per seed.
     #[arg(long, default_value_t = seeds::SECONDS)]
     seconds: u64,
-    /// Breaks one thing on purpose: the first seed that fails ends the run, which is a
-    /// success then.
+    /// Inject one bug, and succeed as soon as a seed detects it.
     #[arg(long = "break", value_name = "NAME")]
     broken: Option<String>,
-    /// Breaks each thing in turn; each must be caught within --seeds.
+    /// Inject each bug in turn; each must be caught within --seeds.
     #[arg(long)]
     breaks: bool,
     /// Runs each seed twice; both must give the same hash.
     #[arg(long)]
     twice: bool,
-    /// Nodes' logs to standard error.
+    /// Write the nodes' logs to standard error.
     #[arg(long)]
     log: bool,
-    /// Writes all that goes into the hash to a file.
+    /// Write the hashed event trace to a file.
     #[arg(long)]
     trace: Option<PathBuf>,
-    /// Runs the one seed in this process; otherwise each has a process of its own.
+    /// Run one seed in this process instead of a child process.
     #[arg(long)]
     alone: bool,
     /// Writes the figures of a campaign, or of --breaks, to a file.
     #[arg(long, value_name = "FILE")]
     keep: Option<PathBuf>,
-    /// How results are printed.
+    /// Output format.
     #[arg(long, value_enum, default_value_t = Output::Text)]
     output: Output,
 }
@@ -122,7 +120,10 @@ fn named(name: &str) -> Result<Break, String> {
     let known = Break::ALL.into_iter().find(|one| one.name() == name);
     known.ok_or_else(|| {
         let names: Vec<_> = Break::ALL.into_iter().map(Break::name).collect();
-        format!("'{name}' is no break; there are {}", names.join(", "))
+        format!(
+            "unknown injected bug '{name}'; expected one of {}",
+            names.join(", ")
+        )
     })
 }
 
@@ -251,8 +252,8 @@ fn campaign(args: &Args) -> bool {
         Output::Json => println!("{}", serde_json::to_string(&total).unwrap_or_default()),
         Output::Text => {
             println!(
-                "{} worlds from seed {first} at commit {}: {:.2} hours of their time, {} calls, \
-                 {} writes acknowledged, {} unknown, {} reads; failed: {:?}",
+                "{} runs from seed {first} at commit {}: {:.2} simulated hours, {} calls, {} \
+                 writes acknowledged, {} unknown, {} reads; failed: {:?}",
                 total.worlds,
                 total.commit,
                 total.world_hours,
@@ -263,13 +264,16 @@ fn campaign(args: &Args) -> bool {
                 total.failed
             );
             println!("reached: {:?}", total.reached);
-            println!("all of that by seeds {:?}", total.reach_most());
+            println!(
+                "smallest set of seeds with that coverage: {:?}",
+                total.reach_most()
+            );
             if !total.missed.is_empty() {
                 println!("MISSED: {:?}", total.missed);
             }
             if total.worlds < seeds::ENOUGH_TO_REACH_ALL {
                 println!(
-                    "whether all states are reached is not judged below {} worlds",
+                    "state coverage is checked only with at least {} runs",
                     seeds::ENOUGH_TO_REACH_ALL
                 );
             }
@@ -304,7 +308,8 @@ fn report(args: &Args, verdict: &Verdict, elapsed: Duration) {
         println!("{}", serde_json::to_string(verdict).unwrap_or_default());
     } else {
         println!(
-            "seed {}: {} ({:.0} s of its time, {} calls, {} written, {} unknown, {} read, hash {}) at {:.0} s",
+            "seed {}: {} ({:.0} simulated seconds, {} calls, {} written, {} unknown, {} read, \
+             hash {}) at {:.0} s",
             verdict.seed,
             verdict.failure.as_deref().unwrap_or("good"),
             verdict.world_ms as f64 / 1_000.0,

@@ -208,7 +208,15 @@ pub fn quick() -> ServeSettings {
 impl TestNode {
     pub async fn start(dir: Arc<tempfile::TempDir>, serve: ServeSettings, tokens: Tokens) -> Self {
         let disk = Arc::new(RealDisk::open(dir.path()).unwrap());
-        let env = Env::real(disk).unwrap();
+        Self::start_in(Env::real(disk).unwrap(), dir, serve, tokens).await
+    }
+
+    pub async fn start_in(
+        env: Env,
+        dir: Arc<tempfile::TempDir>,
+        serve: ServeSettings,
+        tokens: Tokens,
+    ) -> Self {
         let tokens = Arc::new(tokens);
         let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
         let secrets = Arc::new(FixedSecrets(vec!["a secret of the tests".into()]));

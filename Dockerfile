@@ -1,0 +1,30 @@
+# Release images for linux/amd64 and linux/arm64. See docs/install.md.
+#   docker build --target flower -t flowerdb.dev/flower:0.1.0 .
+#   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.1.0 .
+
+FROM rust:1.95-bookworm AS build
+ARG TARGETARCH
+WORKDIR /src
+COPY . .
+# Only these two packages: building the whole workspace would enable the test hooks.
+RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \
+    --mount=type=cache,id=flower-target-${TARGETARCH},target=/src/target,sharing=locked \
+    cargo build --locked --release --bins -p flower-node -p flower-operator \
+    && install -D --strip -t /out target/release/flower target/release/flower-operator
+
+FROM debian:bookworm-slim AS runtime
+LABEL org.opencontainers.image.licenses="Apache-2.0" \
+      org.opencontainers.image.url="https://flowerdb.dev"
+RUN install -d -o 65532 -g 65532 /var/lib/flower
+USER 65532:65532
+
+FROM runtime AS flower-operator
+LABEL org.opencontainers.image.title="Flower operator"
+COPY --from=build /out/flower-operator /usr/bin/flower-operator
+ENTRYPOINT ["/usr/bin/flower-operator"]
+
+FROM runtime AS flower
+LABEL org.opencontainers.image.title="Flower"
+COPY --from=build /out/flower /usr/bin/flower
+EXPOSE 7700 7701 7702
+ENTRYPOINT ["/usr/bin/flower"]

@@ -1,0 +1,140 @@
+//! Checks that need no cluster, grouped by test tier.
+
+use anyhow::{Context, Result};
+use tokio::process::Command;
+
+use crate::host::on_path;
+use crate::paths::root;
+use crate::run::output;
+
+const TEST: &str = "cargo test --quiet --workspace --no-fail-fast";
+const SIMULATE: &str = "cargo run --quiet --bin flower-sim --";
+
+/// Integration test targets that `--quick` runs beside the unit tests.
+const QUICK_TARGETS: [&str; 5] = ["cli", "serve", "released", "reference", "docs"];
+
+/// Output lines with these phrases carry figures and go into the report.
+const FIGURES: [&str; 2] = ["fresh reads of others", " from seed "];
+
+/// A command that must succeed in the workspace root.
+pub struct Check {
+    /// Its row in the report.
+    pub name: &'static str,
+    /// The command line for `env`: variables, then words separated by spaces.
+    line: String,
+}
+
+impl Check {
+    fn new(name: &'static str, line: impl Into<String>) -> Self {
+        Self {
+            name,
+            line: line.into(),
+        }
+    }
+
+    /// Runs the command and returns the figures that it printed.
+    pub async fn run(self) -> Result<String> {
+        let mut command = Command::new("env");
+        command
+            .args(self.line.split_whitespace())
+            .current_dir(root());
+        // Backtraces would push the failure out of the excerpt.
+        command.env("RUST_BACKTRACE", "0");
+        if on_path("promtool") {
+            command.env("FLOWER_TEST_TOOLS", "1");
+        }
+        let printed = output(command, None).await;
+        Ok(figures(
+            &printed.with_context(|| format!("{} failed", self.name))?,
+        ))
+    }
+}
+
+fn static_checks() -> Vec<Check> {
+    vec![
+        Check::new("format", "cargo fmt --all --check"),
+        Check::new(
+            "lints",
+            "cargo clippy --quiet --workspace --all-targets -- -D warnings",
+        ),
+        Check::new("javascript", "e2e/javascript/check"),
+        Check::new("types", "node/tests/types/check"),
+    ]
+}
+
+/// The checks of `--quick`.
+pub fn quick() -> Vec<Check> {
+    let targets = QUICK_TARGETS.join(" --test ");
+    let mut checks = static_checks();
+    checks.push(Check::new(
+        "unit-tests",
+        format!("{TEST} --lib --bins --test {targets}"),
+    ));
+    checks
+}
+
+/// The default suite. With a fresh seed, property tests use it and [`searches`] simulates.
+pub fn standard(fresh: Option<u32>) -> Vec<Check> {
+    let mut checks = static_checks();
+    match fresh {
+        Some(seed) => checks.push(Check::new(
+            "unit-tests",
+            format!("PROPTEST_RNG_SEED={seed} {TEST}"),
+        )),
+        None => checks.extend([
+            Check::new("unit-tests", TEST),
+            Check::new("simulation", format!("{SIMULATE} --seed 1 --seeds 20")),
+        ]),
+    }
+    checks
+}
+
+/// Checks that installed packages work outside the checkout.
+pub fn packaging() -> Vec<Check> {
+    vec![
+        Check::new("npm-pack", "node/tests/types/packed"),
+        Check::new("cargo-install", "e2e/packaging/cargo-install"),
+    ]
+}
+
+/// The long searches of `--all`. They run beside the cluster tests, at the lowest priority.
+pub fn searches(seed: u32) -> Vec<Check> {
+    let nice = "nice -n 19";
+    let steps = format!("FLOWER_DIFFERENTIAL_STEPS=100000 FLOWER_DIFFERENTIAL_FIRST_SEED={seed}");
+    vec![
+        Check::new(
+            "simulation",
+            format!("{nice} {SIMULATE} --seed {seed} --budget 1800"),
+        ),
+        Check::new(
+            "differential",
+            format!("{steps} {nice} {TEST} --test differential"),
+        ),
+        Check::new(
+            "power_cut",
+            format!("FLOWER_POWER_CUTS=12000 {nice} {TEST} --test power_cut"),
+        ),
+    ]
+}
+
+/// The lines with figures, without the dots that the test runner prints before them.
+fn figures(printed: &str) -> String {
+    let lines = printed
+        .lines()
+        .filter(|line| FIGURES.iter().any(|phrase| line.contains(phrase)));
+    let lines: Vec<_> = lines.map(|line| line.trim_start_matches('.')).collect();
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::figures;
+
+    #[test]
+    fn figures_are_kept_from_the_output_of_passing_tests() {
+        let times = "a flood: fresh reads of others p50 1.0 ms";
+        let printed = format!("running 3 tests\n..{times}\n.\ntest result: ok. 3 passed\n{times}");
+        assert_eq!(figures(&printed), format!("{times}\n{times}"));
+        assert_eq!(figures("running 0 tests\n"), "");
+    }
+}

@@ -1,0 +1,138 @@
+//! The builds that go into images: release, test, and the previous release.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use tokio::process::Command;
+
+use crate::paths::{root, target};
+use crate::progress::heading;
+use crate::run::{run_in, show};
+
+/// The released commit that clusters must be able to upgrade from.
+const PREVIOUS: &str = "ae76e98";
+
+/// For each test hook, a binary and a string that it contains only when the hook is compiled in.
+const TEST_HOOKS: [(&str, &str); 3] = [
+    ("flower", "flower-planted-bugs"),
+    ("flower", "flower-simulator-hooks"),
+    ("flower-operator", "FLOWER_OPERATOR_FAILPOINT"),
+];
+
+/// A build of the node and the operator.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Flavor {
+    /// For users: optimized, without test hooks.
+    Release,
+    /// For cluster tests: the workspace's debug build, with test hooks.
+    Test,
+    /// The previous release, from git history.
+    Previous,
+}
+
+impl Flavor {
+    fn tag(self) -> &'static str {
+        match self {
+            Self::Release => env!("CARGO_PKG_VERSION"),
+            Self::Test => "test",
+            Self::Previous => PREVIOUS,
+        }
+    }
+
+    /// The image reference of `flower` or `flower-operator`.
+    pub fn image(self, name: &str) -> String {
+        format!("flowerdb.dev/{name}:{}", self.tag())
+    }
+
+    /// The image's archive file.
+    pub fn archive(self, name: &str) -> PathBuf {
+        target().join(match self {
+            Self::Release => format!("images/{name}.tar"),
+            _ => format!("test-images/{name}-{}.tar", self.tag()),
+        })
+    }
+
+    /// Helm values that select both images.
+    pub fn helm_values(self) -> String {
+        format!("image.tag={0},nodeImage.tag={0}", self.tag())
+    }
+
+    /// The source tree.
+    pub fn source(self) -> PathBuf {
+        match self {
+            Self::Previous => target().join(PREVIOUS),
+            _ => root(),
+        }
+    }
+
+    /// Builds the binaries and returns their folder.
+    pub async fn compile(self) -> Result<PathBuf> {
+        heading(&format!("Building the binaries for tag {}", self.tag()));
+        let shipped = ["-p", "flower-node", "-p", "flower-operator"];
+        let mut cargo = Command::new("cargo");
+        cargo
+            .args(["build", "--locked", "--bins"])
+            .current_dir(self.source());
+        let binaries = match self {
+            Self::Release => {
+                // Features of the other workspace members would enable the test hooks.
+                cargo.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION");
+                cargo.arg("--release").args(shipped);
+                target().join("release")
+            }
+            Self::Test => {
+                // The same selection as the unit tests, so that the build is shared.
+                cargo.arg("--workspace");
+                target().join("debug")
+            }
+            Self::Previous => {
+                check_out(&self.source()).await?;
+                cargo.env("RUSTFLAGS", "--cfg tokio_unstable");
+                cargo.args(shipped).args(["--target-dir", "target"]);
+                self.source().join("target/debug")
+            }
+        };
+        show(cargo).await?;
+        match self {
+            Self::Release => check_hooks(&binaries, false).await?,
+            // Proves that the release check would find the hooks.
+            Self::Test => check_hooks(&binaries, true).await?,
+            Self::Previous => {}
+        }
+        Ok(binaries)
+    }
+}
+
+async fn check_out(folder: &Path) -> Result<()> {
+    std::fs::create_dir_all(folder)?;
+    let archive = folder.with_extension("tar").display().to_string();
+    run_in(
+        &root(),
+        &[],
+        "git",
+        &["archive", "--output", &archive, PREVIOUS],
+    )
+    .await
+    .context("cannot read the previous release from git history; run `git fetch --unshallow`")?;
+    run_in(folder, &[], "tar", &["-xf", &archive])
+        .await
+        .map(drop)
+}
+
+async fn check_hooks(binaries: &Path, expected: bool) -> Result<()> {
+    for (binary, marker) in TEST_HOOKS {
+        let file = binaries.join(binary);
+        let grep = Command::new("grep")
+            .args(["-qaF", marker])
+            .arg(&file)
+            .status()
+            .await?;
+        ensure!(
+            grep.code() == Some(i32::from(!expected)),
+            "{} must {} the test hook {marker}; check the cargo features",
+            file.display(),
+            if expected { "contain" } else { "not contain" }
+        );
+    }
+    Ok(())
+}

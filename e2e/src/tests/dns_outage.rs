@@ -1,0 +1,51 @@
+//! A group elects a leader and forwards writes while DNS answers nothing.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use super::{Test, loaded::Load};
+use crate::cluster::Scene;
+use crate::flower::Flower;
+use crate::process::running;
+use crate::progress::wait_for;
+
+/// The test.
+pub const TEST: Test = Test {
+    name: "dns-outage",
+    in_ci: false,
+    what: "the leader is killed while DNS drops lookups: the others elect a leader and serve",
+    run: |scene| Box::pin(run(scene)),
+};
+
+/// Resumes the harness's DNS server when dropped.
+struct Outage(Pid);
+
+impl Drop for Outage {
+    fn drop(&mut self) {
+        let _ = kill(self.0, Signal::SIGCONT);
+    }
+}
+
+async fn run(scene: Scene) -> Result<String> {
+    let flower = Flower::new(&scene, "db");
+    let load = Load::start(&flower, 8).await?;
+    load.flows().await?;
+    let (leader, before) = flower.wait_leader().await?;
+    let dns = running(&scene.cluster.paths, "coredns").context("CoreDNS is not running")?;
+    let outage = Outage(Pid::from_raw(dns.pid));
+    kill(outage.0, Signal::SIGSTOP)?;
+    flower.kill(&leader).await?;
+    wait_for("a new leader", Duration::from_secs(60), || async {
+        let (_, now) = flower.leader().await?;
+        ensure!(now.term > before.term, "the term is still {}", now.term);
+        Ok(())
+    })
+    .await?;
+    load.flows().await?;
+    drop(outage);
+    flower.ready(Duration::from_secs(120)).await?;
+    load.finish().await
+}

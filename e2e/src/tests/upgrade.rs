@@ -1,0 +1,159 @@
+//! A cluster created by the previous release is upgraded and rolled back under load.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use super::{Test, loaded::Load};
+use crate::cluster::Scene;
+use crate::deploy::{CRDS, OPERATOR, OPERATOR_NAMESPACE, install};
+use crate::flavor::Flavor::{self, Previous, Release};
+use crate::flower::Flower;
+use crate::progress::{step, wait_for};
+
+/// The test.
+pub const TEST: Test = Test {
+    name: "upgrade",
+    in_ci: false,
+    what: "CRD, operator and image go from the previous release to this one and back under load, with a snapshot each way",
+    run: |scene| Box::pin(run(scene)),
+};
+
+const LIMIT: Duration = Duration::from_secs(300);
+
+async fn run(scene: Scene) -> Result<String> {
+    install_operator(&scene, Previous).await?;
+    install_crd(&scene, Previous).await?;
+    let flower = Flower::new(&scene, "db");
+    let spec = json!({"replicas": 3, "snapshot": {"afterLogBytes": "1Mi"}});
+    let load = Load::with(&flower, 8, spec).await?;
+
+    install_crd(&scene, Release).await?;
+    step("operator upgrade", switch_operator(&flower, Release)).await?;
+    step("image upgrade", roll(&flower, Release)).await?;
+    load.flows().await?;
+    step("snapshot from old to new", snapshot_from(&flower, Previous)).await?;
+    step("image rollback", roll(&flower, Previous)).await?;
+    load.flows().await?;
+    step("operator rollback", switch_operator(&flower, Previous)).await?;
+    install_crd(&scene, Previous).await?;
+    step("snapshot from new to old", snapshot_from(&flower, Release)).await?;
+    load.flows().await?;
+    load.finish().await
+}
+
+async fn install_crd(scene: &Scene, flavor: Flavor) -> Result<()> {
+    let chart = flavor.source().join("charts").join(CRDS);
+    install(&scene.cluster.paths, CRDS, &chart, &[]).await
+}
+
+/// Installs an operator and waits until no other version runs.
+async fn install_operator(scene: &Scene, flavor: Flavor) -> Result<()> {
+    let chart = flavor.source().join("charts").join(OPERATOR);
+    install(
+        &scene.cluster.paths,
+        OPERATOR,
+        &chart,
+        &[&flavor.helm_values()],
+    )
+    .await?;
+    let system = Scene {
+        namespace: OPERATOR_NAMESPACE.to_owned(),
+        ..scene.clone()
+    };
+    wait_for("the other operator has exited", LIMIT, || async {
+        let mut pods = system.list("Pod", "").await?;
+        pods.retain(|pod| pod["metadata"]["ownerReferences"][0]["kind"] == "ReplicaSet");
+        all_run(&pods, &flavor.image(OPERATOR))
+    })
+    .await
+}
+
+/// Changes the operator's version, which must restart no pod.
+async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
+    let before = pod_ids(flower).await?;
+    install_operator(&flower.scene, flavor).await?;
+    // A new generation that leaves the pods alone shows when this operator has reconciled.
+    let policy = if flavor == Release {
+        "Retain"
+    } else {
+        "Delete"
+    };
+    flower
+        .change(json!({"volumeClaims": {"whenDeleted": policy}}))
+        .await?;
+    flower.ready(LIMIT).await?;
+    ensure!(
+        pod_ids(flower).await? == before,
+        "the operator restarted a pod"
+    );
+    Ok(())
+}
+
+async fn pod_ids(flower: &Flower) -> Result<Vec<Value>> {
+    let pods = flower.pods().await?;
+    let id = |pod: &Value| json!([pod["metadata"]["uid"], pod["metadata"]["deletionTimestamp"]]);
+    Ok(pods.iter().map(id).collect())
+}
+
+async fn roll(flower: &Flower, flavor: Flavor) -> Result<()> {
+    let image = flavor.image("flower");
+    flower.change(json!({"image": image})).await?;
+    flower.ready(LIMIT).await?;
+    all_run(&flower.pods().await?, &image)
+}
+
+fn all_run(pods: &[Value], image: &str) -> Result<()> {
+    for pod in pods {
+        let container = &pod["status"]["containerStatuses"][0];
+        ensure!(
+            container["image"] == image && container["ready"] == true,
+            "{} is not ready on {image}: {container}",
+            pod["metadata"]["name"]
+        );
+    }
+    Ok(())
+}
+
+/// Switches two pods to `sender` in place and replaces the third, which keeps the spec's image
+/// and must catch up from a snapshot.
+async fn snapshot_from(flower: &Flower, sender: Flavor) -> Result<()> {
+    let (scene, image) = (&flower.scene, sender.image("flower"));
+    for pod in [flower.pod(0), flower.pod(1)] {
+        let (object, change) = (format!("pod/{pod}"), format!("*={image}"));
+        scene
+            .cluster
+            .kubectl(&["-n", &scene.namespace, "set", "image", &object, &change])
+            .await?;
+        wait_for(
+            "the pod runs the sender with a purged log",
+            LIMIT,
+            || async {
+                all_run(&[scene.get("Pod", &pod).await?], &image)?;
+                let report = flower.reports().await?.remove(&pod).context("no report")?;
+                ensure!(
+                    report.ready && report.positions.purged > 0,
+                    "{:?}",
+                    report.positions
+                );
+                Ok(())
+            },
+        )
+        .await?;
+    }
+    let receiver = flower.pod(2);
+    let lost = flower.lose_volume(&receiver).await?;
+    let report = flower.replaced(&receiver, lost, LIMIT).await?;
+    ensure!(
+        report.images_received > 0,
+        "the new member received no snapshot"
+    );
+    flower.ready(LIMIT).await?;
+    let pods = flower.pods().await?;
+    ensure!(
+        pods[2]["spec"]["containers"][0]["image"] != image,
+        "the receiver runs {image} too"
+    );
+    all_run(&pods[..2], &image)
+}
