@@ -184,6 +184,8 @@ pub struct Config {
     pub error_details: bool,
     /// How long a stopping node goes on serving, milliseconds.
     pub stop_grace_ms: u64,
+    /// How long an idle HTTP/1.1 connection stays open, in milliseconds.
+    pub http_idle_timeout_ms: u64,
     /// Keys written lately that are kept in memory, when not a share of the limit.
     pub recent_bytes: Option<u64>,
     /// Results of queries that are kept, likewise.
@@ -217,14 +219,14 @@ impl Config {
         let ports = ports(&mut read);
         let advertise = read
             .address("advertise")
-            .unwrap_or_else(|| format!("{name}:{}", ports.peer));
+            .unwrap_or_else(|| value::bracketed(format!("{name}:{}", ports.peer)));
         let listen = read.ip("listen");
         let auth_dir = read.text("auth-dir").map(PathBuf::from);
         if auth_dir.is_none() && !listen.is_loopback() {
             read.wrong(format!(
-                "FLOWER_AUTH_DIR is not set and FLOWER_LISTEN is {listen}: without tokens a node \
-                 listens on loopback only; set FLOWER_AUTH_DIR to a directory with the files \
-                 client, admin and peer, or FLOWER_LISTEN to 127.0.0.1"
+                "FLOWER_AUTH_DIR is not set and FLOWER_LISTEN is {listen}: a node without tokens \
+                 may listen on loopback only; set FLOWER_AUTH_DIR to a directory with the files \
+                 client, admin and peer, or FLOWER_LISTEN to 127.0.0.1 or ::1"
             ));
         }
         let config = Self {
@@ -245,6 +247,7 @@ impl Config {
             log_filter: read.text("log").unwrap_or_default(),
             error_details: read.one_of("error-details", &["off", "on"]) == "on",
             stop_grace_ms: read.number("stop-grace-ms", 0..=600_000),
+            http_idle_timeout_ms: read.number("http-idle-timeout-ms", 1_000..=86_400_000),
             recent_bytes: read.bytes_if_given("recent-writes-bytes", sizing::RECENT),
             query_cache_bytes: read.bytes_if_given("query-cache-bytes", sizing::QUERY_CACHE),
             watches: watch_limits(&mut read),

@@ -38,7 +38,7 @@ const MEMORY_BYTES: u64 = 512 * MIB;
 /// What the application writes, and what it throws, is what a developer looks for.
 const FILTER: &str = "error,openraft=off,app=info";
 /// Pages that are being made beside the application come from another port.
-const ORIGINS: &str = "http://localhost:*,http://127.0.0.1:*";
+const ORIGINS: &str = "http://localhost:*,http://127.0.0.1:*,http://[::1]:*";
 /// A directory of tokens is for the commands that call a cluster; this node has none.
 const NOT_HERE: &str = "FLOWER_AUTH_DIR";
 /// How long the node may take to lead itself.
@@ -70,7 +70,8 @@ fn prepare(args: &DevArgs) -> Result<(Prepared, Option<tempfile::TempDir>), Stri
         Some(folder) => (None, folder.clone()),
         None => {
             let made = tempfile::Builder::new().prefix("flower-dev-").tempdir();
-            let made = made.map_err(|e| format!("no temporary folder for the data: {e}"))?;
+            let made =
+                made.map_err(|e| format!("cannot create a temporary data directory: {e}"))?;
             let path = made.path().to_owned();
             (Some(made), path)
         }
@@ -97,7 +98,7 @@ fn settings(
     let above = |by: u16| {
         let port = port
             .checked_add(by)
-            .ok_or("--port must leave two ports above it")?;
+            .ok_or("--port must be at most 65533, because the next two ports are also used")?;
         Ok::<_, String>(port.to_string())
     };
     let (peer, admin) = (above(1)?, above(2)?);
@@ -127,8 +128,8 @@ fn look_for_ports(ports: Ports) -> Result<(), String> {
     for port in [ports.client, ports.peer, ports.admin] {
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|e| {
             format!(
-                "port {port} cannot be opened: {e}; flower dev takes port {} and the two above it, \
-                 and --port chooses others",
+                "cannot listen on port {port}: {e}; flower dev uses port {} and the next two. \
+                 Choose another with --port",
                 ports.client
             )
         })?;

@@ -39,7 +39,7 @@ impl Host {
     /// # Errors
     /// As the file system says.
     pub fn read(&self, path: impl AsRef<Path>) -> io::Result<String> {
-        std::fs::read_to_string(self.at(path.as_ref()))
+        crate::text::decode(&std::fs::read(self.at(path.as_ref()))?)
     }
 
     /// A file with one number; `None` when it is missing or holds something else.

@@ -31,6 +31,7 @@ pub mod run;
 pub mod serve;
 pub mod service;
 pub mod share;
+mod text;
 pub mod watch;
 pub mod workers;
 pub mod write;

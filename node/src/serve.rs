@@ -3,6 +3,7 @@
 //! runtime. What a node is made of is [`crate::node`]'s.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+mod open_files;
 mod parts;
 mod signals;
 
@@ -44,20 +45,20 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// Splits the memory limit and reads the tokens.
+    /// Raises the open-file limit, splits the memory limit and reads the tokens.
     ///
     /// # Errors
     /// What does not fit or cannot be read, for people, with numbers.
-    pub fn new(config: Config, host: Host) -> Result<Self, String> {
+    pub fn new(mut config: Config, host: Host) -> Result<Self, String> {
+        open_files::raise_and_fit(&mut config);
         let cgroup = Cgroup::find(&host);
         let (limit, limit_source) = match config.memory_limit_bytes {
             Some(bytes) => (bytes, LimitSource::Setting),
-            None => memory_limit(&host, cgroup.as_ref()).ok_or(
-                "this host does not tell how much memory there is; set FLOWER_MEMORY_LIMIT_BYTES",
-            )?,
+            None => memory_limit(&host, cgroup.as_ref())
+                .ok_or("cannot determine this host's memory size; set FLOWER_MEMORY_LIMIT_BYTES")?,
         };
         let plan = sizing::split(limit, config.cache, config.workload())
-            .map_err(|e| format!("{e} (limit of {limit_source})"))?;
+            .map_err(|e| format!("{e} (limit taken from {limit_source})"))?;
         let tokens = match &config.auth_dir {
             Some(dir) => Tokens::open(host.clone(), dir).map_err(|e| e.to_string())?,
             None => Tokens::off(),
@@ -89,7 +90,7 @@ impl Prepared {
             recent_mib = mib(plan.recent_bytes),
             query_cache_mib = mib(plan.query_cache_bytes),
             headroom_mib = mib(plan.headroom_bytes),
-            "memory is split"
+            "memory budget"
         );
     }
 }
@@ -139,7 +140,7 @@ pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, String> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
-    runtime.map_err(|e| format!("the runtime cannot start: {e}"))
+    runtime.map_err(|e| format!("cannot start the async runtime: {e}"))
 }
 
 /// How long a node waits for the end of a process that holds its data.
@@ -169,7 +170,7 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(fatal) => {
-            tracing::error!(reason = %fatal, "the node ends");
+            tracing::error!(reason = %fatal, "exiting after a fatal error");
             eprintln!("flower: {fatal}");
             ExitCode::from(exit::FATAL)
         }
@@ -181,7 +182,7 @@ async fn until_stopped(prepared: Prepared) -> Result<(), Fatal> {
     let parts = tokio::select! {
         parts = parts(prepared, LOCK_PATIENCE) => parts?,
         name = signals.next() => {
-            tracing::info!(signal = name, "stopped while another process held the data");
+            tracing::info!(signal = name, "stopped while waiting for the data directory lock");
             return Ok(());
         }
     };
@@ -191,7 +192,7 @@ async fn until_stopped(prepared: Prepared) -> Result<(), Fatal> {
         fatal = tasks.fatal() => return Err(fatal),
         // Nothing was served yet, and what is on the disk is safe at any moment.
         name = signals.next() => {
-            tracing::info!(signal = name, "stopped before the data was open");
+            tracing::info!(signal = name, "stopped while opening the data directory");
             return Ok(());
         }
     };
@@ -203,7 +204,7 @@ async fn until_stopped(prepared: Prepared) -> Result<(), Fatal> {
         stopped = running.stop() => stopped,
         fatal = tasks.fatal() => Err(fatal),
         name = signals.next() => {
-            tracing::warn!(signal = name, "asked to stop a second time: ending at once");
+            tracing::warn!(signal = name, "received a second stop signal; exiting immediately");
             Ok(())
         }
     }

@@ -65,6 +65,8 @@ pub struct ServeSettings {
     pub error_details: bool,
     /// How long a stopping node goes on serving after it turned unready.
     pub stop_grace: Duration,
+    /// How long an idle HTTP/1.1 connection stays open (`FLOWER_HTTP_IDLE_TIMEOUT_MS`).
+    pub http_idle_timeout: Duration,
     /// Results of queries that are kept, bytes.
     pub query_cache_bytes: u64,
     /// Watches.
@@ -87,6 +89,7 @@ impl Default for ServeSettings {
             admin_above_peer: 1,
             error_details: false,
             stop_grace: Duration::from_secs(5),
+            http_idle_timeout: Duration::from_secs(75),
             query_cache_bytes: limits::QUERY_CACHE_BYTES,
             watches: WatchLimits::default(),
             cors: CorsOrigins::default(),
@@ -108,6 +111,7 @@ impl From<&crate::config::Config> for ServeSettings {
             admin_above_peer: i32::from(config.ports.admin) - i32::from(config.ports.peer),
             error_details: config.error_details,
             stop_grace: Duration::from_millis(config.stop_grace_ms),
+            http_idle_timeout: Duration::from_millis(config.http_idle_timeout_ms),
             watches: config.watches,
             cors: config.cors.clone(),
             ..Self::default()
@@ -211,11 +215,11 @@ impl Service {
             "half of the workers are stuck"
         );
         if let Err(problem) = self.consensus.hand_over().await {
-            tracing::warn!(%problem, "leadership was not handed over");
+            tracing::warn!(%problem, "leadership transfer failed");
         }
         Err(Fatal::new(
-            "half of the workers are stuck in calls that do not stop; the process starts anew. \
-             The log names the bundle",
+            "half of the workers are stuck in calls that cannot be interrupted, so the process \
+             must restart; the log identifies the bundle",
         ))
     }
 
@@ -226,11 +230,11 @@ impl Service {
     pub fn takes_part(&self) -> Result<(), Box<Problem>> {
         let why = match self.consensus.lifecycle() {
             Lifecycle::Joining | Lifecycle::Member => return Ok(()),
-            Lifecycle::Uninitialized => "this node belongs to no cluster yet",
+            Lifecycle::Uninitialized => "this node has not joined a cluster yet",
             Lifecycle::Removed => "this node was removed from its group",
-            Lifecycle::Broken => "the data of this node cannot be read",
+            Lifecycle::Broken => "this node's data is unreadable",
         };
-        let detail = format!("{why}; ask another one");
+        let detail = format!("{why}; use another node");
         Err(Box::new(
             Problem::new(503, code::NOT_READY, "Not ready", detail).retryable(),
         ))
@@ -245,8 +249,10 @@ impl Service {
         let members: Vec<String> = full.iter().map(ToString::to_string).collect();
         let reserve = self.consensus.disk().reserve_bytes >> 20;
         let detail = format!(
-            "the volumes of members {} have less free than their reserve (the leader's is {reserve} \
-             MiB): enlarge them or free space on them. Reads go on",
+            "free disk space is below the reserve on members {} (the leader's reserve is \
+             {reserve} MiB). Reads still work, but all mutations are rejected, including \
+             deletes. Expand the volumes, or move the data to a larger cluster with 'flower \
+             export' and 'flower import'",
             members.join(", ")
         );
         let problem = Problem::new(503, code::STORAGE_FULL, "Storage full", detail);

@@ -3,7 +3,7 @@
 mod common;
 mod support;
 
-use std::{collections::BTreeMap, path::Path};
+use std::{collections::BTreeMap, io::Write, path::Path};
 
 use common::{json, run};
 use flower_api::{
@@ -147,7 +147,7 @@ async fn what_is_exported_is_imported_as_it_was() {
     let (code, _, said) = flower(&["import", file], &to);
     assert_eq!(code, 3);
     assert!(
-        said.contains("not-empty") && said.contains("make a new cluster"),
+        said.contains("not-empty") && said.contains("create a new cluster"),
         "{said}"
     );
 }
@@ -161,8 +161,12 @@ async fn a_damaged_or_foreign_file_is_refused_before_anything_is_written() {
     let to = empty().await;
     let (end, _) = text.rmatch_indices('\n').nth(1).unwrap();
     for (name, bad, why) in [
-        ("cut", text[..end].to_owned(), "cut short"),
-        ("damaged", text.replace("\"qty\":2", "\"qty\":3"), "damaged"),
+        ("cut", text[..end].to_owned(), "truncated"),
+        (
+            "damaged",
+            text.replace("\"qty\":2", "\"qty\":3"),
+            "checksum mismatch",
+        ),
         (
             "later",
             text.replace("\"format\":1", "\"format\":9"),
@@ -364,4 +368,45 @@ async fn a_function_that_does_not_end_is_left_alone_and_the_rest_is_checked() {
     std::fs::write(&file, text.replace("\"value\":5", "\"value\":6")).unwrap();
     let (code, said) = check(&file);
     assert_eq!(code, 1, "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_re_encoded_export_imports_from_a_file_or_standard_input() {
+    let dir = tempfile::tempdir().unwrap();
+    let [original, variant, restored] = ["a", "b", "c"].map(|name| dir.path().join(name));
+    let from = shop(4).await;
+    place(&from, "unicode", "Zoë 🌸\r\n", &[1]).await.ok();
+    export(&from, &original);
+    let text = std::fs::read_to_string(&original).unwrap();
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let gzip = |bytes: &[u8]| {
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(bytes).unwrap();
+        encoder.finish().unwrap()
+    };
+    let file = variant.to_str().unwrap();
+    for (name, bytes, source) in [
+        ("gzip", gzip(text.as_bytes()), file),
+        ("gzipped UTF-16", gzip(&utf16), "-"),
+        ("UTF-16", utf16, file),
+        ("BOM and CRLF", windows.into(), file),
+        ("no final newline", text.trim_end().into(), "-"),
+        ("blank lines", text.replace('\n', "\n\n").into(), file),
+    ] {
+        std::fs::write(&variant, bytes).unwrap();
+        let to = empty().await;
+        let admin = format!("http://{}", to.http.admin);
+        let mut import = common::flower(&["import", source, "--admin-url", &admin]);
+        let output = import
+            .stdin(std::fs::File::open(&variant).unwrap())
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{name}: {output:?}");
+        export(&to, &restored);
+        let (before, after) = (lines(&original), lines(&restored));
+        for kind in ["bundle", "row", "receipt", "root", "cell"] {
+            assert_eq!(before[kind], after[kind], "{name}: {kind}");
+        }
+    }
 }

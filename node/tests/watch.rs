@@ -176,7 +176,10 @@ async fn a_watch_tells_what_changed_and_nothing_else() {
             gone
         ]))
         .await;
-    assert_eq!(watch.headers["content-type"], "text/event-stream");
+    assert_eq!(
+        watch.headers["content-type"],
+        "text/event-stream; charset=utf-8"
+    );
     let open = watch.next().await.unwrap();
     assert_eq!((&*open.name, open.id), ("open", None));
     let id = open.data["watch"].as_str().unwrap().to_owned();

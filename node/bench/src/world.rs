@@ -1,8 +1,6 @@
 //! A data directory and an isolate: what a node has, without the network between.
 
 use std::{
-    fs::File,
-    os::fd::AsRawFd,
     path::{Path, PathBuf},
     sync::Arc,
     time::Instant,
@@ -85,7 +83,7 @@ impl World {
         };
         let OpenDir { log, state, .. } = match DataDir::open(disk, &settings, MEMBER)? {
             Opened::Fresh(open) | Opened::Member(open) => open,
-            Opened::Broken { why, .. } => bail!("the directory cannot be opened: {why}"),
+            Opened::Broken { why, .. } => bail!("cannot open the data directory: {why}"),
         };
         let index = log.reader().bounds().last.map(|last| last.index);
         let revision = state.view().revision().0;
@@ -271,8 +269,18 @@ impl World {
     }
 }
 
-/// Empties the system's file cache of a folder's files.
+/// Only Linux can evict single files from the operating system's cache.
+#[cfg(not(target_os = "linux"))]
+fn forget(_: &Path) -> Result<()> {
+    eprintln!("warning: cannot evict the file cache on this system; cold starts are measured warm");
+    Ok(())
+}
+
+/// Evicts a directory's files from the operating system's cache.
+#[cfg(target_os = "linux")]
 fn forget(dir: &Path) -> Result<()> {
+    use std::{fs::File, os::fd::AsRawFd};
+
     for entry in std::fs::read_dir(dir)? {
         let file = File::open(entry?.path())?;
         file.sync_all()?;

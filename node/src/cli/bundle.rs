@@ -1,6 +1,10 @@
 //! A bundle on this side: read from its file, looked into, and what its deployment did.
 
-use std::{io::Read, path::Path};
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::Path,
+};
 
 use flower_api::{
     admin::{Deployed, Fence},
@@ -30,33 +34,29 @@ pub(crate) fn given(app: &Path) -> Result<String, String> {
     if app != Path::new("-") {
         return read(app);
     }
-    let bad = |why: String| format!("what standard input gives cannot be deployed: {why}");
-    let (mut text, most) = (String::new(), 2 * limits::BUNDLE_BYTES);
-    let size = std::io::stdin()
-        .lock()
-        .take(most + 1)
-        .read_to_string(&mut text);
-    match size.map_err(|e| bad(e.to_string()))? as u64 {
-        0 => Err(bad("it is empty".to_owned())),
-        size if size > most => Err(bad(format!("no bundle has more than {most} bytes"))),
-        _ => Ok(text),
+    let bad = |why: String| format!("cannot read a bundle from standard input: {why}");
+    match source(io::stdin().lock()).map_err(|e| bad(e.to_string()))? {
+        text if text.is_empty() => Err(bad("it is empty".to_owned())),
+        text => Ok(text),
     }
 }
 
-/// The text of a bundle in a file.
+/// Reads a bundle from a file.
 pub(crate) fn read(app: &Path) -> Result<String, String> {
-    let bad = |why: String| format!("{} cannot be deployed: {why}", app.display());
-    let size = std::fs::metadata(app)
-        .map_err(|e| bad(e.to_string()))?
-        .len();
-    // The node's own bound may be lower, and it says so; this keeps a wrong file out of memory.
-    let most = 2 * limits::BUNDLE_BYTES;
-    if size > most {
-        return Err(bad(format!(
-            "it has {size} bytes, and no bundle has more than {most}"
+    let text = File::open(app).and_then(source);
+    text.map_err(|e| format!("cannot read bundle {}: {e}", app.display()))
+}
+
+fn source(input: impl Read) -> io::Result<String> {
+    // The node enforces its own limit; this one keeps a wrong file out of memory.
+    let limit = 2 * limits::BUNDLE_BYTES;
+    let mut bytes = Vec::new();
+    if input.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        return Err(io::Error::other(format!(
+            "it exceeds the maximum bundle size of {limit} bytes"
         )));
     }
-    std::fs::read_to_string(app).map_err(|e| bad(e.to_string()))
+    crate::text::decode(&bytes)
 }
 
 /// What to do about a file that is no JavaScript, by its name.
@@ -66,7 +66,7 @@ pub(crate) fn hint(app: &Path) -> Option<String> {
     kinds.contains(&kind).then(|| {
         let app = app.display();
         format!(
-            "A .{kind} file is compiled first: npx esbuild {app} --bundle --format=esm \
+            "Compile the .{kind} file first: npx esbuild {app} --bundle --format=esm \
              --external:@flower/sdk --outfile=app.js"
         )
     })
@@ -97,7 +97,7 @@ pub(crate) fn errors(found: &Found) -> Vec<String> {
 pub(crate) fn describe(deployed: &Deployed) -> String {
     let hash: String = deployed.hash.chars().take(12).collect();
     if !deployed.changed {
-        return format!("{hash} was active already; nothing changed");
+        return format!("{hash} is already active; nothing changed");
     }
     let mut text = format!("{hash} is active");
     for change in &deployed.changes {

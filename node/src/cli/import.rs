@@ -3,7 +3,7 @@
 
 use std::{
     fs::File,
-    io::{BufRead, BufReader, Read, Seek},
+    io::{BufRead, Read, Seek},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -24,7 +24,7 @@ use super::{
         style,
     },
 };
-use crate::admin_client::AdminClient;
+use crate::{admin_client::AdminClient, text};
 
 /// Rows whose derived values are evaluated in one step, at first.
 const BUILD_ROWS: u64 = 256;
@@ -35,9 +35,9 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
-    /// An export; - for standard input.
+    /// An export file, optionally gzipped; - for standard input.
     file: PathBuf,
-    /// Give up when a step is not done within so many seconds.
+    /// Timeout for each import step, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u64,
     #[command(flatten)]
@@ -61,21 +61,34 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
 }
 
 fn bad(path: &Path, why: impl std::fmt::Display) -> Failure {
-    Failure::here(format!("{} cannot be imported: {why}", path.display()))
+    Failure::here(format!("cannot import {}: {why}", path.display()))
 }
 
-/// An export is read twice: what standard input gives is kept in a file without a name.
+/// Opens the export for reading twice. Standard input and pipes are copied to a temporary file.
 fn opened(path: &Path) -> Result<File, Failure> {
-    if path != Path::new("-") {
-        return File::open(path).map_err(|e| bad(path, e));
+    if path == Path::new("-") {
+        return spooled(path, std::io::stdin().lock());
     }
+    let mut file = File::open(path).map_err(|e| bad(path, e))?;
+    match file.rewind() {
+        Ok(()) => Ok(file),
+        Err(_) => spooled(path, file),
+    }
+}
+
+fn spooled(path: &Path, mut input: impl Read) -> Result<File, Failure> {
     let folder = std::env::temp_dir();
     let kept = tempfile::tempfile_in(&folder).and_then(|mut file| {
-        std::io::copy(&mut std::io::stdin().lock(), &mut file)?;
+        std::io::copy(&mut input, &mut file)?;
         file.rewind()?;
         Ok(file)
     });
-    let why = |e| format!("it cannot be kept in {}: {e}; set TMPDIR", folder.display());
+    let why = |e| {
+        format!(
+            "cannot make a temporary copy in {}: {e}; set TMPDIR to a directory with enough space",
+            folder.display()
+        )
+    };
     kept.map_err(|e| bad(path, why(e)))
 }
 
@@ -84,12 +97,14 @@ fn look(path: &Path, file: &mut File) -> Result<Whole, Failure> {
     let bad = |why: String| bad(path, why);
     let mut check = Check::default();
     let mut piece = vec![0; 1 << 20];
+    let mut decoded = text::stream(&*file).map_err(|e| bad(e.to_string()))?;
     loop {
-        match file.read(&mut piece).map_err(|e| bad(e.to_string()))? {
+        match decoded.read(&mut piece).map_err(|e| bad(e.to_string()))? {
             0 => break,
             n => check.take(&piece[..n]).map_err(bad)?,
         }
     }
+    drop(decoded);
     file.rewind().map_err(|e| bad(e.to_string()))?;
     check.finish().map_err(bad)
 }
@@ -112,8 +127,13 @@ struct Page {
 impl Sender {
     async fn send_all(&self, path: &Path, file: File, whole: &Whole) -> Result<(), Failure> {
         let unread =
-            |e: std::io::Error| Failure::here(format!("{} cannot be read: {e}", path.display()));
-        let mut lines = BufReader::new(file).lines();
+            |e: std::io::Error| Failure::here(format!("cannot read {}: {e}", path.display()));
+        // The same lines that `Check` verified: trimmed, and without blank ones.
+        let mut lines = text::stream(file)
+            .map_err(unread)?
+            .lines()
+            .map(|line| line.map(|line| line.trim_ascii().to_owned()))
+            .filter(|line| !line.as_ref().is_ok_and(String::is_empty));
         let mut next = || lines.next().transpose().map_err(unread);
         next()?;
         let second = next()?.unwrap_or_default();
@@ -177,7 +197,7 @@ impl Sender {
                 waiting.push(lines);
             } else if written != at + lines.len() as u64 {
                 return Err(Failure::here(
-                    "somebody else imports into this database; run it again when they are done",
+                    "another client is importing into this database; retry when it has finished",
                 ));
             }
         }

@@ -6,12 +6,12 @@ use clap::Args;
 use flower_api::admin::Endpoint;
 
 use super::Failure;
-use crate::{admin_client::AdminClient, auth, client::Api};
+use crate::{admin_client::AdminClient, auth, client::Api, host::Host};
 
-/// The client API.
+/// Client API URL.
 #[derive(Debug, Args)]
 pub(super) struct ClientTarget {
-    /// The client API.
+    /// Client API URL.
     #[arg(
         long,
         env = "FLOWER_URL",
@@ -20,7 +20,7 @@ pub(super) struct ClientTarget {
         default_value = "http://127.0.0.1:7700"
     )]
     url: String,
-    /// Token for it.
+    /// Bearer token for the API.
     #[arg(
         long,
         env = "FLOWER_TOKEN",
@@ -28,7 +28,7 @@ pub(super) struct ClientTarget {
         value_name = "TOKEN"
     )]
     token: Option<String>,
-    /// Directory with the file `client`, whose first token is used when --token is not given.
+    /// Token directory; without --token, the first token in its `client` file is used.
     #[arg(
         long,
         env = "FLOWER_AUTH_DIR",
@@ -38,10 +38,10 @@ pub(super) struct ClientTarget {
     auth_dir: Option<PathBuf>,
 }
 
-/// The admin API.
+/// Admin API URL.
 #[derive(Debug, Args)]
 pub(super) struct AdminTarget {
-    /// The admin API.
+    /// Admin API URL.
     #[arg(
         long,
         env = "FLOWER_ADMIN_URL",
@@ -50,7 +50,7 @@ pub(super) struct AdminTarget {
         default_value = "http://127.0.0.1:7702"
     )]
     admin_url: String,
-    /// Token for it.
+    /// Bearer token for the API.
     #[arg(
         long,
         env = "FLOWER_ADMIN_TOKEN",
@@ -58,7 +58,7 @@ pub(super) struct AdminTarget {
         value_name = "TOKEN"
     )]
     admin_token: Option<String>,
-    /// Directory with the file `admin`, whose first token is used when --admin-token is not given.
+    /// Token directory; without --admin-token, the first token in its `admin` file is used.
     #[arg(
         long,
         env = "FLOWER_AUTH_DIR",
@@ -93,7 +93,9 @@ fn token(given: Option<&str>, dir: Option<&Path>, file: &str) -> Result<Option<S
     if let (None, Some(dir)) = (given, dir) {
         let path = dir.join(file);
         let bad = |why: String| Failure::here(format!("token file {}: {why}", path.display()));
-        let text = std::fs::read_to_string(&path).map_err(|e| bad(e.to_string()))?;
+        let text = Host::default()
+            .read(&path)
+            .map_err(|e| bad(e.to_string()))?;
         return Ok(auth::tokens(&text).map_err(bad)?.into_iter().next());
     }
     Ok(given.filter(|token| !token.is_empty()).map(str::to_owned))

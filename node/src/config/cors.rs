@@ -43,8 +43,8 @@ impl FromStr for CorsOrigins {
             } else {
                 let shown: String = origin.chars().take(80).collect();
                 return Err(format!(
-                    "'{shown}' is no origin; write it as browsers send it, such as \
-                     https://app.example.com, without a path"
+                    "'{shown}' is not a valid origin; use a lowercase scheme and host without a \
+                     path, such as https://app.example.com"
                 ));
             }
         }

@@ -6,8 +6,8 @@ use super::SETTINGS;
 /// Variables that the other commands read, with what they are; known to `serve` too, so that
 /// a shell inside a container may have both.
 pub const CLI_VARIABLES: &[(&str, &str)] = &[
-    ("FLOWER_URL", "client API that the commands call"),
-    ("FLOWER_ADMIN_URL", "admin API that the commands call"),
+    ("FLOWER_URL", "URL of the client API"),
+    ("FLOWER_ADMIN_URL", "URL of the admin API"),
     ("FLOWER_TOKEN", "token for the client API"),
     ("FLOWER_ADMIN_TOKEN", "token for the admin API"),
 ];
@@ -29,9 +29,7 @@ pub fn unknown_variables(environment: &[(String, String)]) -> Vec<String> {
         let nearest = known()
             .min_by_key(|k| distance(k, name))
             .unwrap_or_default();
-        lines.push(format!(
-            "{name} is no setting of Flower; did you mean {nearest}?"
-        ));
+        lines.push(format!("unknown setting {name}; did you mean {nearest}?"));
     }
     lines
 }

@@ -123,11 +123,11 @@ fn what_is_wrong_is_told_by_name_with_numbers() {
         ),
         (
             &[("limit-record", "2Mi")],
-            "FLOWER_LIMIT_RECORD is '2Mi', which is not a number of bytes (Ki, Mi and Gi may follow it) from 1Ki to 768Ki",
+            "FLOWER_LIMIT_RECORD is '2Mi', which is not a size in bytes (with an optional Ki, Mi or Gi suffix) from 1Ki to 768Ki",
         ),
         (
             &[("limit-heap", "32MB")],
-            "FLOWER_LIMIT_HEAP is '32MB', which is not a number of bytes (Ki, Mi and Gi may follow it) from 4Mi to 1Gi",
+            "FLOWER_LIMIT_HEAP is '32MB', which is not a size in bytes (with an optional Ki, Mi or Gi suffix) from 4Mi to 1Gi",
         ),
         (
             &[("listen", "localhost")],
@@ -135,7 +135,7 @@ fn what_is_wrong_is_told_by_name_with_numbers() {
         ),
         (
             &[("advertise", "http://x:1")],
-            "FLOWER_ADVERTISE is 'http://x:1', which is not HOST:PORT, such as db-g0-0.db-g0-peers:7701",
+            "FLOWER_ADVERTISE is 'http://x:1', which is not HOST:PORT, such as db-g0-0.db-g0-peers:7701 or [::1]:7701",
         ),
         (
             &[("cache-mode", "big")],
@@ -186,8 +186,8 @@ fn unknown_variables_are_refused_with_the_nearest_and_service_links_are_not() {
     assert_eq!(
         unknown,
         [
-            "FLOWER_WORKER is no setting of Flower; did you mean FLOWER_WORKERS?",
-            "FLOWER_CLENT_PORT is no setting of Flower; did you mean FLOWER_CLIENT_PORT?",
+            "unknown setting FLOWER_WORKER; did you mean FLOWER_WORKERS?",
+            "unknown setting FLOWER_CLENT_PORT; did you mean FLOWER_CLIENT_PORT?",
         ]
     );
 }
@@ -216,4 +216,30 @@ fn flags_go_before_the_environment_and_are_named_as_flags() {
         refused,
         "--workers is '99', which is not a whole number from 1 to 64"
     );
+}
+
+#[test]
+fn address_settings_accept_ipv6() {
+    assert_eq!(config(&[]).unwrap().listen.to_string(), "::");
+    for listen in ["::1", "[::1]", "::ffff:127.0.0.1"] {
+        let without_tokens = Config::from_given(&given(&[("listen", listen)]), "host");
+        assert!(without_tokens.unwrap().listen.is_loopback(), "{listen}");
+    }
+    for setting in [
+        ("advertise", "[::1]:7701"),
+        ("advertise", "::1:7701"),
+        ("name", "::1"),
+    ] {
+        assert_eq!(config(&[setting]).unwrap().advertise, "[::1]:7701");
+    }
+    for invalid in ["::1", "[::1]", "[::1:7701"] {
+        assert!(
+            config(&[("advertise", invalid)])
+                .unwrap_err()
+                .contains("HOST:PORT")
+        );
+    }
+    let cors = config(&[("cors-origins", "http://[::1]:*")]).unwrap().cors;
+    assert!(cors.allows("http://[::1]:5173") && cors.allows("http://[::1]"));
+    assert!(!cors.allows("http://[::2]:5173"));
 }

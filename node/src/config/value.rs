@@ -1,7 +1,7 @@
 //! Reads single values by their name in the table and collects what is wrong with them.
 
 use std::{
-    net::{IpAddr, Ipv4Addr},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddrV6},
     ops::RangeInclusive,
 };
 
@@ -69,7 +69,7 @@ impl<'a> Reader<'a> {
             _ => {
                 let (low, high) = (*allowed.start(), *allowed.end());
                 let expected = format!(
-                    "a number of bytes (Ki, Mi and Gi may follow it) from {} to {}",
+                    "a size in bytes (with an optional Ki, Mi or Gi suffix) from {} to {}",
                     show_bytes(low),
                     show_bytes(high)
                 );
@@ -97,7 +97,11 @@ impl<'a> Reader<'a> {
 
     pub(super) fn ip(&mut self, flag: &'static str) -> IpAddr {
         let text = self.text(flag).unwrap_or_default();
-        text.parse().unwrap_or_else(|_| {
+        let bare = text
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'));
+        let parsed = bare.unwrap_or(&text).parse::<IpAddr>();
+        parsed.map(|ip| ip.to_canonical()).unwrap_or_else(|_| {
             self.refuse(
                 flag,
                 &text,
@@ -108,14 +112,19 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn address(&mut self, flag: &'static str) -> Option<String> {
-        let text = self.text(flag)?;
+        let text = bracketed(self.text(flag)?);
         let valid = text.rsplit_once(':').is_some_and(|(host, port)| {
             !host.is_empty()
                 && !host.contains(['/', ' ', '@'])
+                && (!host.contains(['[', ']', ':']) || text.parse::<SocketAddrV6>().is_ok())
                 && port.parse::<u16>().is_ok_and(|port| port > 0)
         });
         if !valid {
-            self.refuse(flag, &text, "HOST:PORT, such as db-g0-0.db-g0-peers:7701");
+            self.refuse(
+                flag,
+                &text,
+                "HOST:PORT, such as db-g0-0.db-g0-peers:7701 or [::1]:7701",
+            );
         }
         Some(text)
     }
@@ -128,6 +137,14 @@ impl<'a> Reader<'a> {
         let value: String = value.chars().take(80).collect();
         self.wrong
             .push(format!("{name} is '{value}', which is not {expected}"));
+    }
+}
+
+/// Puts brackets around a bare IPv6 host, which `$(POD_IP):7701` expands to. URLs need them.
+pub(super) fn bracketed(address: String) -> String {
+    match address.rsplit_once(':') {
+        Some((host, port)) if host.parse::<Ipv6Addr>().is_ok() => format!("[{host}]:{port}"),
+        _ => address,
     }
 }
 

@@ -1,6 +1,8 @@
 //! The operating system's clock, sockets and threads: the only place of the node's library
 //! that may use them.
 
+mod bind;
+
 use std::{
     collections::{HashMap, VecDeque},
     io,
@@ -63,7 +65,7 @@ pub struct RealNet;
 impl Net for RealNet {
     fn listen(&self, at: SocketAddr) -> Fut<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
-            let listener = TcpListener::bind(at).await?;
+            let listener = bind::bind(at).await?;
             Ok(Box::new(RealListener(listener)) as Box<dyn Listener>)
         })
     }
@@ -85,7 +87,9 @@ impl Listener for RealListener {
     }
     fn accept(&mut self) -> Fut<'_, io::Result<(Box<dyn ByteStream>, SocketAddr)>> {
         Box::pin(async {
-            let (stream, from) = self.0.accept().await?;
+            let (stream, mut from) = self.0.accept().await?;
+            // A dual-stack socket reports IPv4 peers as `::ffff:a.b.c.d`.
+            from.set_ip(from.ip().to_canonical());
             stream.set_nodelay(true)?;
             Ok((Box::new(stream) as Box<dyn ByteStream>, from))
         })
@@ -198,7 +202,7 @@ fn start(lane: &Arc<Lane>, generation: u64) -> Result<(), LaneGone> {
         .spawn(move || run(&lane, generation))
         .map(drop)
         .map_err(|error| {
-            tracing::error!(lane = %id, %error, "a thread cannot be started");
+            tracing::error!(lane = %id, %error, "cannot start a thread");
             LaneGone(id)
         })
 }

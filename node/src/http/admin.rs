@@ -30,7 +30,7 @@ use crate::{auth::Api, env::Mono, route::Origin, service::Service};
 
 /// Bodies but for a bundle.
 pub(super) const BODY: Bound = Bound {
-    what: "the body",
+    what: "the request body",
     bytes: 64 * 1024,
     setting: "",
 };
@@ -72,7 +72,7 @@ pub(super) fn router(front: Front) -> Router {
 
 async fn nothing(State(front): State<Front>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
-    let here = "this is the port of the admin API; clients have their own, 7700 unless it is set";
+    let here = "this is the admin port; use the client port (7700 by default)";
     let problem = not_found(parts.uri.path(), "/v1/p/", here);
     respond(problem, &front.request_id(&parts))
 }
@@ -110,7 +110,7 @@ async fn metrics(State(front): State<Front>) -> Response {
     let Some(service) = front.running() else {
         return text(
             StatusCode::SERVICE_UNAVAILABLE,
-            "the node does not serve yet",
+            "the node is still starting",
         );
     };
     match service.report(front.verdict().reason()) {
@@ -287,7 +287,7 @@ async fn bootstrap(State(front): State<Front>, request: Request) -> Response {
 
 async fn deploy(State(front): State<Front>, request: Request) -> Response {
     let bound = Bound {
-        what: "the call with its bundle",
+        what: "the deployment request",
         bytes: front.0.settings.bundle_bytes * ESCAPED + BODY.bytes,
         setting: "FLOWER_LIMIT_BUNDLE",
     };

@@ -76,7 +76,7 @@ impl Budget {
                     429,
                     code::OVERLOADED,
                     "Overloaded",
-                    "too many large calls are under way; retry in a moment",
+                    "too many large requests are in progress; retry shortly",
                 )
                 .retryable(),
             ));
@@ -117,13 +117,13 @@ pub(super) async fn read(
         Some(Err(error)) if error.is::<LengthLimitError>() => {
             Err(too_large(bound.what, bound.bytes, bound.setting))
         }
-        Some(Err(_)) => Err(malformed("the body broke off")),
+        Some(Err(_)) => Err(malformed("the request body is incomplete")),
         None => Err(Box::new(
             Problem::new(
                 504,
                 code::TIMEOUT,
                 "Timeout",
-                "the body did not arrive before the deadline; nothing happened",
+                "timed out reading the request body; nothing was applied",
             )
             .retryable(),
         )),
@@ -146,9 +146,9 @@ pub(super) fn arguments(body: &[u8]) -> Result<String, Box<Problem>> {
     if body.trim_ascii().is_empty() {
         return Ok("{}".to_owned());
     }
-    let text = std::str::from_utf8(body).map_err(|_| malformed("the body is not UTF-8"))?;
+    let text = std::str::from_utf8(body).map_err(|_| malformed("the request body is not UTF-8"))?;
     serde_json::from_str::<serde::de::IgnoredAny>(text)
-        .map_err(|e| malformed(format!("the arguments are not JSON: {e}")))?;
+        .map_err(|e| malformed(format!("the arguments are not valid JSON: {e}")))?;
     Ok(text.to_owned())
 }
 
@@ -157,5 +157,5 @@ pub(super) fn arguments(body: &[u8]) -> Result<String, Box<Problem>> {
 /// # Errors
 /// `malformed`, with the field that is wrong.
 pub(super) fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Box<Problem>> {
-    serde_json::from_slice(body).map_err(|e| malformed(format!("the body is wrong: {e}")))
+    serde_json::from_slice(body).map_err(|e| malformed(format!("invalid request body: {e}")))
 }

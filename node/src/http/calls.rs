@@ -89,7 +89,7 @@ fn routes(front: Front) -> Router {
 
 async fn nothing(State(front): State<Front>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
-    let here = "this is the port of clients; the admin API has its own, 7702 unless it is set";
+    let here = "this is the client port; use the admin port (7702 by default)";
     let problem = not_found(parts.uri.path(), "/v1/admin/", here);
     respond(problem, &front.request_id(&parts))
 }
@@ -175,7 +175,10 @@ pub(super) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
         404,
         code::UNKNOWN_FUNCTION,
         "No such function",
-        format!("a function's name has 1 to {NAME_CHARS} letters, digits, '_', '$', '.' or '-'"),
+        format!(
+            "a function name must consist of 1 to {NAME_CHARS} letters, digits, '_', '$', '.' or \
+             '-'"
+        ),
     )))
 }
 
@@ -240,7 +243,7 @@ fn prepare(front: &Front, parts: Parts, id: &str) -> Result<Call, Box<Problem>> 
             404,
             code::UNKNOWN_PARTITION,
             "No such partition",
-            format!("there is no partition '{shown}'; the only one is '_'"),
+            format!("partition '{shown}' does not exist; use '_'"),
         )));
     }
     let mut deadline = front.deadline();

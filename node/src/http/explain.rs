@@ -21,7 +21,7 @@ pub(super) async fn cell(State(front): State<Front>, request: Request) -> Respon
 
 pub(super) async fn query(State(front): State<Front>, request: Request) -> Response {
     let bound = Bound {
-        what: "the question",
+        what: "the request body",
         bytes: front.0.settings.limits.args_bytes + BODY.bytes,
         setting: "FLOWER_LIMIT_ARGS",
     };

@@ -62,7 +62,7 @@ pub(super) async fn import(State(front): State<Front>, request: Request) -> Resp
     // A page is over its size by one line at most; the manifest lies beside the bundle.
     let page = PAGE_BYTES as u64 + ESCAPED * limits::RECORD_BYTES;
     let bound = Bound {
-        what: "a step of an import",
+        what: "an import request",
         bytes: bundle.max(page) + limits::MIB + BODY.bytes,
         setting: "FLOWER_LIMIT_BUNDLE",
     };
@@ -80,7 +80,8 @@ pub(super) async fn import(State(front): State<Front>, request: Request) -> Resp
 
 /// The call on the first line, and the lines after it.
 fn split(bytes: &Bytes) -> Result<(Import, &str), Box<Problem>> {
-    let text = std::str::from_utf8(bytes).map_err(|_| malformed("the body is not UTF-8"))?;
+    let text =
+        std::str::from_utf8(bytes).map_err(|_| malformed("the request body is not UTF-8"))?;
     let (first, lines) = text.split_once('\n').unwrap_or((text, ""));
     Ok((body::json(first.as_bytes())?, lines))
 }

@@ -3,6 +3,7 @@
 //! when the node stops. What is answered is decided elsewhere.
 
 mod admin;
+mod args;
 mod body;
 mod calls;
 mod cors;
@@ -10,6 +11,7 @@ mod explain;
 mod exports;
 mod fork;
 mod guests;
+mod head_timer;
 mod health;
 mod mutation;
 mod pages;
@@ -87,8 +89,7 @@ impl Front {
         metrics: Arc<Metrics>,
         settings: ServeSettings,
     ) -> Self {
-        let stall = Duration::from_millis(settings.watches.stall_ms);
-        let doors = Doors::new(env, stall, settings.connections, settings.unread_bytes);
+        let doors = Doors::new(env, &settings);
         let front = Self(Arc::new(Inner {
             env: env.clone(),
             tokens,
@@ -120,14 +121,13 @@ impl Front {
             Api::Admin => (admin::router(self.clone()), "FLOWER_ADMIN_PORT"),
         };
         let opened = self.0.env.net.listen(at).await;
-        let listener = opened.map_err(|e| {
+        let listener = opened
+            .map_err(|e| Fatal::new(format!("cannot listen on {at}: {e} [setting: {setting}]")))?;
+        let bound = listener.local_addr().map_err(|e| {
             Fatal::new(format!(
-                "port {at} cannot be opened: {e} [setting: {setting}]"
+                "cannot get the local address of listener {at}: {e}"
             ))
         })?;
-        let bound = listener
-            .local_addr()
-            .map_err(|e| Fatal::new(format!("port {at} does not say where it is: {e}")))?;
         let router = match self.0.tokens.are_off() {
             true => self.gated(router, api, bound),
             false => router,
@@ -141,7 +141,7 @@ impl Front {
         let gate = pages::Gate {
             api,
             origins: self.0.settings.cors.clone(),
-            loopback: bound.ip().is_loopback(),
+            loopback: bound.ip().to_canonical().is_loopback(),
         };
         let front = self.clone();
         router.layer(middleware::from_fn(move |request, next| {
@@ -173,10 +173,10 @@ impl Front {
         }
         if let Some(service) = self.running() {
             match service.consensus.hand_over().await {
-                Ok(Some(member)) => tracing::info!(%member, "leadership is handed over"),
+                Ok(Some(member)) => tracing::info!(%member, "leadership transferred"),
                 Ok(None) => {}
                 // The others elect a leader when this one is gone; that only takes longer.
-                Err(problem) => tracing::warn!(%problem, "leadership was not handed over"),
+                Err(problem) => tracing::warn!(%problem, "leadership transfer failed"),
             }
         }
         self.0.leaving.store(true, Ordering::Relaxed);
@@ -206,7 +206,7 @@ impl Front {
         match &**self.0.stage.load() {
             Stage::Running(service) => Ok((**service).clone()),
             Stage::Opening => Err(problem::not_ready(
-                "this node is opening its data; ask another one, or again soon",
+                "this node is opening its data; retry shortly or use another node",
             )),
             Stage::Broken(identity) => Err(problem::not_ready(format!(
                 "this node cannot use its data: {}",

@@ -20,7 +20,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 
 use super::{
-    Front, body,
+    Front, args,
     calls::{Answer, Call, json, passed_on, serve},
     problem::{malformed, respond, set},
 };
@@ -50,10 +50,9 @@ async fn run_mutation(call: Call, body: Body) -> Answer {
     let name = call.function()?;
     let key = call.header(header::IDEMPOTENCY_KEY)?.unwrap_or_default();
     let key: IdempotencyKey = key.parse()?;
-    let (bytes, share) = call.body(body).await?;
-    let args = body::arguments(&bytes)?;
+    let (args, share) = args::read(&call, body).await?;
     let fingerprint = Fingerprint::of(&name, &args)
-        .map_err(|e| malformed(format!("the arguments cannot be read as JSON: {e}")))?;
+        .map_err(|e| malformed(format!("the arguments are not valid JSON: {e}")))?;
     let service = call.service()?;
     let scope = Scope {
         partition: PartitionId::ROOT.to_owned(),
@@ -104,7 +103,7 @@ fn mutated(reply: Reply, id: &str) -> Answer {
         deployment,
     } = reply
     else {
-        return Err(another_answer("a mutation's", &reply));
+        return Err(another_answer("a mutation", &reply));
     };
     let mut response = match (receipt.ended, unkept) {
         (Ended::Result(result), _) => json(StatusCode::OK, result),
@@ -164,8 +163,8 @@ async fn run_receipt(call: Call, _: Body) -> Answer {
                         code::UNKNOWN_RECEIPT,
                         "No such receipt",
                         format!(
-                            "no mutation is known under key '{key}': it never ran, or its \
-                                 receipt is no longer kept"
+                            "no receipt for key '{key}': the mutation never ran, or its receipt \
+                             has expired"
                         ),
                     )));
                 }
@@ -195,7 +194,7 @@ struct Told<'a> {
 
 fn stored(key: &IdempotencyKey, receipt: &Receipt) -> Answer {
     let unreadable = |why: serde_json::Error| {
-        let detail = format!("the receipt under key '{key}' cannot be told: {why}");
+        let detail = format!("cannot encode the receipt for key '{key}': {why}");
         Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
     };
     let (status, result, problem) = match &receipt.ended {

@@ -62,15 +62,15 @@ impl Gate {
         let (detail, setting) = match self.api {
             Api::Client => (
                 format!(
-                    "pages of '{origin}' may not call this node, which asks for no token; list \
-                     the origin in FLOWER_CORS_ORIGINS if they are to"
+                    "origin '{origin}' is not allowed on a node without tokens; add it to \
+                     FLOWER_CORS_ORIGINS"
                 ),
                 "FLOWER_CORS_ORIGINS",
             ),
             Api::Admin => (
                 format!(
-                    "pages of '{origin}' may not call the admin API of a node that asks for no \
-                     token; call it from a program, or give the node tokens (FLOWER_AUTH_DIR)"
+                    "origin '{origin}' may not call the admin API of a node without tokens; use \
+                     a client other than a browser, or configure tokens (FLOWER_AUTH_DIR)"
                 ),
                 "FLOWER_AUTH_DIR",
             ),
@@ -81,8 +81,8 @@ impl Gate {
 
 fn another_name(name: &str) -> Box<Problem> {
     let detail = format!(
-        "this node asks for no token and answers to names of this computer only, not to '{}'; call \
-         it as localhost or 127.0.0.1, or give it tokens (FLOWER_AUTH_DIR)",
+        "host '{}' is not allowed on a node without tokens; use localhost, 127.0.0.1 or [::1], \
+         or configure tokens (FLOWER_AUTH_DIR)",
         shown(name)
     );
     forbidden(detail, "FLOWER_AUTH_DIR")
@@ -105,7 +105,8 @@ fn is_loopback(name: &str) -> bool {
     let host = name.host();
     let address = host.trim_start_matches('[').trim_end_matches(']');
     let address = address.parse::<IpAddr>();
-    host.eq_ignore_ascii_case("localhost") || address.is_ok_and(|address| address.is_loopback())
+    host.eq_ignore_ascii_case("localhost")
+        || address.is_ok_and(|address| address.to_canonical().is_loopback())
 }
 
 #[cfg(test)]
@@ -156,7 +157,14 @@ mod tests {
     #[test]
     fn a_node_of_this_computer_answers_to_its_names_only() {
         let named = |loopback, host| judged(Api::Client, loopback, Some(host), None);
-        for here in [HERE, "localhost", "LOCALHOST:1", "[::1]:7700", "127.8.9.1"] {
+        for here in [
+            HERE,
+            "localhost",
+            "LOCALHOST:1",
+            "[::1]:7700",
+            "[::ffff:127.0.0.1]:7700",
+            "127.8.9.1",
+        ] {
             assert_eq!(named(true, here), "", "{here}");
         }
         for other in [

@@ -53,7 +53,7 @@ pub(super) fn only<'a>(
     match values.next() {
         None => Ok(first),
         Some(_) => Err(malformed(format!(
-            "header {name} is given more than once; send one"
+            "header {name} appears more than once; send only one"
         ))),
     }
 }
@@ -72,10 +72,10 @@ pub(super) fn malformed(detail: impl Into<String>) -> Box<Problem> {
 pub(super) fn not_found(path: &str, other: &str, where_else: &str) -> Problem {
     let hint = match path.starts_with(other) {
         true => where_else,
-        false => "the API begins at /v1",
+        false => "API paths start with /v1",
     };
     let path: String = path.chars().take(128).collect();
-    let detail = format!("there is nothing at {path}; {hint}");
+    let detail = format!("no route for {path}; {hint}");
     Problem::new(404, code::NOT_FOUND, "Not found", detail)
 }
 
@@ -86,7 +86,7 @@ pub(super) fn method_not_allowed(method: &http::Method, path: &str) -> Problem {
         405,
         code::METHOD_NOT_ALLOWED,
         "Method not allowed",
-        format!("{path} does not answer {method}"),
+        format!("{path} does not support {method}"),
     )
 }
 
@@ -97,7 +97,7 @@ pub(super) fn too_large(what: &str, limit: u64, setting: &str) -> Box<Problem> {
             413,
             code::TOO_LARGE,
             "Too large",
-            format!("{what} may have at most {limit} bytes"),
+            format!("{what} must not exceed {limit} bytes"),
         )
         .setting(setting),
     )

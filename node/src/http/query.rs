@@ -6,18 +6,17 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::wire::{Problem, ReadClass, header};
+use flower_api::wire::{ReadClass, header};
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::{
-    Front, body,
-    calls::{Answer, Call, decode, json, serve},
-    problem::{malformed, set, too_large},
+    Front, args,
+    calls::{Answer, Call, json, serve},
+    problem::{malformed, set},
 };
 use crate::{
     metrics::CallKind,
     query::{canonical, is_named},
-    share::Share,
 };
 
 pub(super) async fn query(State(front): State<Front>, request: Request) -> Response {
@@ -30,13 +29,7 @@ async fn run_query(call: Call, body: Body) -> Answer {
         Some(text) => text.parse::<ReadClass>().map_err(malformed)?,
         None => ReadClass::Local,
     };
-    let (args, share) = if call.parts.method == http::Method::POST {
-        let (bytes, share) = call.body(body).await?;
-        (body::arguments(&bytes)?, share)
-    } else {
-        let args = args_parameter(&call)?;
-        (body::arguments(args.as_bytes())?, Share::default())
-    };
+    let (args, share) = args::read(&call, body).await?;
     let args =
         canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))?;
     let service = call.service()?;
@@ -68,30 +61,4 @@ async fn run_query(call: Call, body: Body) -> Answer {
         HeaderValue::from_static("private, no-cache"),
     );
     Ok(response)
-}
-
-/// The one parameter of a query by GET.
-fn args_parameter(call: &Call) -> Result<String, Box<Problem>> {
-    let mut args = None;
-    for pair in call.parts.uri.query().unwrap_or_default().split('&') {
-        match pair.split_once('=') {
-            _ if pair.is_empty() => {}
-            Some(("args", value)) if args.is_none() => {
-                let decoded = decode(&value.replace('+', " "));
-                args = Some(decoded.ok_or_else(|| malformed("'args' is not percent-encoded"))?);
-            }
-            _ => {
-                let shown: String = pair.chars().take(64).collect();
-                return Err(malformed(format!(
-                    "'{shown}' is no parameter of a query; there is one, 'args'"
-                )));
-            }
-        }
-    }
-    let args = args.unwrap_or_default();
-    let bound = call.args_bound();
-    if args.len() as u64 > bound.bytes {
-        return Err(too_large(bound.what, bound.bytes, bound.setting));
-    }
-    Ok(args)
 }

@@ -25,10 +25,15 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-use super::{guests::Guests, unread::Unread};
+use super::{
+    guests::Guests,
+    head_timer::{HEADER_LIMIT, HeadTimer},
+    unread::Unread,
+};
 use crate::{
     auth::Api,
     env::{ByteStream, Env, Fatal, Fut, Listener},
+    service::ServeSettings,
 };
 
 /// Calls of one HTTP/2 connection at a time.
@@ -42,8 +47,6 @@ const LIST_BYTES: u32 = 8 * 1024;
 /// that wait for room keep theirs, and must leave some to those that have room.
 const STREAM_WINDOW: u32 = 64 * 1024;
 const WINDOW: u32 = 16 * STREAM_WINDOW;
-/// A request's headers arrive within this, and the first bytes of a connection.
-const HEADER_LIMIT: Duration = Duration::from_secs(10);
 /// An HTTP/2 connection is asked for a sign of life this often; twice that without one
 /// closes it.
 const KEEP_ALIVE: Duration = Duration::from_secs(20);
@@ -67,18 +70,20 @@ pub(super) struct Doors {
     graceful: Arc<Mutex<Option<GracefulShutdown>>>,
     /// A connection that takes nothing for so long is closed.
     stall: Duration,
+    /// How long an idle HTTP/1.1 connection stays open.
+    idle_timeout: Duration,
     /// Connections of one port at a time.
     connections: usize,
     unread: Arc<Unread>,
 }
 
 impl Doors {
-    /// `unread_bytes`: see [`Unread`].
-    pub(super) fn new(env: &Env, stall: Duration, connections: usize, unread_bytes: u64) -> Self {
+    pub(super) fn new(env: &Env, settings: &ServeSettings) -> Self {
         Self {
-            stall,
-            connections,
-            unread: Unread::new(unread_bytes, env.clock.clone()),
+            stall: Duration::from_millis(settings.watches.stall_ms),
+            idle_timeout: settings.http_idle_timeout,
+            connections: settings.connections,
+            unread: Unread::new(settings.unread_bytes, env.clock.clone()),
             closing: CancellationToken::new(),
             graceful: Arc::new(Mutex::new(Some(GracefulShutdown::new()))),
         }
@@ -96,6 +101,7 @@ impl Doors {
     ) {
         let (closing, world) = (self.closing.clone(), env.clone());
         let (graceful, stall) = (self.graceful.clone(), self.stall);
+        let idle_timeout = self.idle_timeout;
         let role = match api {
             Api::Client => "client port",
             Api::Admin => "admin port",
@@ -111,7 +117,8 @@ impl Doors {
                     () = closing.cancelled() => break,
                     accepted = next(&world, &mut *listener, &room, &guests) => accepted,
                 };
-                let stream = TokioIo::new(Prompt::new(&world, stream, stall));
+                let timer = HeadTimer::new(&world, idle_timeout);
+let stream = TokioIo::new(Prompt::new(&world, stream, stall, timer.clone()));
                 let reader = unread.reader();
                 let seat = guests.enter();
                 let (answers, calls, router) = (reader.clone(), seat.clone(), router.clone());
@@ -120,7 +127,7 @@ impl Doors {
                     let answer = router.clone().oneshot(request);
                     async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await?))) }
                 });
-                let connection = builder().serve_connection(stream, service).into_owned();
+                let connection = builder(timer).serve_connection(stream, service).into_owned();
                 let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
                     break;
                 };
@@ -133,7 +140,7 @@ impl Doors {
                         ended = connection => ended,
                     };
                     if let Err(error) = ended {
-                        tracing::debug!(%error, "a connection ended in disorder");
+                        tracing::debug!(%error, "connection closed with an error");
                     }
                     drop(permit);
                 });
@@ -152,7 +159,7 @@ impl Doors {
         if let Some(graceful) = graceful
             && env.within(limit, graceful.shutdown()).await.is_none()
         {
-            tracing::warn!("some calls did not end in time");
+            tracing::warn!("requests were still running at the shutdown deadline");
         }
     }
 }
@@ -177,18 +184,18 @@ async fn next(
         match listener.accept().await {
             Ok((stream, _)) => return (stream, permit),
             Err(error) => {
-                tracing::warn!(%error, "a connection could not be accepted");
+                tracing::warn!(%error, "cannot accept a connection");
                 env.sleep(ACCEPT_PAUSE).await;
             }
         }
     }
 }
 
-fn builder() -> auto::Builder<TokioExecutor> {
+fn builder(head_timer: HeadTimer) -> auto::Builder<TokioExecutor> {
     let mut builder = auto::Builder::new(TokioExecutor::new());
     builder
         .http1()
-        .timer(TokioTimer::new())
+        .timer(head_timer)
         .header_read_timeout(HEADER_LIMIT)
         .max_buf_size(HEADER_BYTES);
     builder
@@ -210,6 +217,7 @@ struct Prompt {
     env: Env,
     stream: Box<dyn ByteStream>,
     seen: usize,
+    head_timer: HeadTimer,
     late: Fut<'static, ()>,
     stall: Duration,
     /// Since something could not be written.
@@ -219,7 +227,7 @@ struct Prompt {
 }
 
 impl Prompt {
-    fn new(env: &Env, stream: Box<dyn ByteStream>, stall: Duration) -> Self {
+    fn new(env: &Env, stream: Box<dyn ByteStream>, stall: Duration, head_timer: HeadTimer) -> Self {
         Self {
             env: env.clone(),
             stall,
@@ -227,6 +235,7 @@ impl Prompt {
             lingering: None,
             stream,
             seen: 0,
+            head_timer,
             late: env.sleep(HEADER_LIMIT),
         }
     }
@@ -282,6 +291,7 @@ impl AsyncRead for Prompt {
         match Pin::new(&mut this.stream).poll_read(cx, buf) {
             Poll::Ready(result) => {
                 this.seen += buf.filled().len() - before;
+                this.head_timer.received();
                 Poll::Ready(result)
             }
             Poll::Pending if this.seen < FIRST_BYTES => match this.late.as_mut().poll(cx) {

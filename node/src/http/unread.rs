@@ -172,8 +172,7 @@ impl Held {
             tracing::info!(
                 answers = account.answers,
                 bytes = account.bytes,
-                "a connection is closed: its client does not read its answers, and all that is \
-                 unread is more than FLOWER_LIMIT_UNREAD allows"
+                "closing a stalled connection: unread responses exceed FLOWER_LIMIT_UNREAD"
             );
             account.end.cancel();
         }
@@ -187,8 +186,7 @@ fn refused(headers: &HeaderMap) -> Response {
         429,
         code::OVERLOADED,
         "Overloaded",
-        "other clients are still reading large answers, and there is no room for one more; retry \
-         in a moment",
+        "the response buffer is full while other clients read large responses; retry shortly",
     )
     .retryable()
     .setting("FLOWER_LIMIT_UNREAD");

@@ -17,7 +17,7 @@ use flower_api::{
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
-    Front, body,
+    Front, args, body,
     calls::{Answer, Call, json, passed_on, serve},
     problem::{malformed, respond, set},
 };
@@ -41,6 +41,7 @@ pub(super) async fn change(State(front): State<Front>, request: Request) -> Resp
 }
 
 async fn run_open(call: Call, body: Body) -> Answer {
+    reject_url_arguments(&call)?;
     let service = call.service()?;
     if service.watches.is_closing() {
         return Err(Box::new(watch::stopping()));
@@ -67,16 +68,20 @@ async fn run_open(call: Call, body: Body) -> Answer {
     let mut response = Response::new(Body::new(stream));
     let headers = response.headers_mut();
     let plain = |value| HeaderValue::from_static(value);
-    headers.insert(standard::CONTENT_TYPE, plain("text/event-stream"));
+    headers.insert(
+        standard::CONTENT_TYPE,
+        plain("text/event-stream; charset=utf-8"),
+    );
     headers.insert(standard::CACHE_CONTROL, plain("no-store"));
     // nginx would keep the frames until it has a page of them.
     headers.insert("x-accel-buffering", plain("no"));
     set(headers, header::REQUEST_ID, &call.id);
-    tracing::debug!(watch = %id, queries = wanted.queries.len(), "a watch is open");
+    tracing::debug!(watch = %id, queries = wanted.queries.len(), "watch opened");
     Ok(response)
 }
 
 async fn run_change(call: Call, body: Body) -> Answer {
+    reject_url_arguments(&call)?;
     let id = call.last_segment()?;
     let id: WatchId = id.parse().map_err(|_| Box::new(watch::gone()))?;
     let (bytes, _share) = call.body(body).await?;
@@ -97,6 +102,16 @@ async fn run_change(call: Call, body: Body) -> Answer {
     let mut response = json(StatusCode::OK, text);
     set(response.headers_mut(), header::REQUEST_ID, &call.id);
     Ok(response)
+}
+
+/// A watch has several queries, so arguments in the URL would apply to none of them.
+fn reject_url_arguments(call: &Call) -> Result<(), Box<Problem>> {
+    match args::parameter(call)? {
+        None => Ok(()),
+        Some(_) => Err(malformed(
+            "a watch has no 'args' parameter; set 'args' on each query in the request body",
+        )),
+    }
 }
 
 /// To the member that serves the watch, one hop.
@@ -120,10 +135,10 @@ async fn pass_on(call: &Call, id: WatchId, bytes: Bytes) -> Answer {
             Problem::new(
                 503,
                 code::NOT_READY,
-                "Not reached",
+                "Member unreachable",
                 format!(
-                    "member {}, which serves this watch, does not answer; try again, or open a \
-                     new watch",
+                    "member {}, which serves this watch, is unreachable; retry or open a new \
+                     watch",
                     id.member
                 ),
             )
@@ -152,7 +167,7 @@ fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
     parsed.map(Revision).ok_or_else(|| {
         let shown: String = text.chars().take(64).collect();
         malformed(format!(
-            "Last-Event-ID is '{shown}', which is not the id of a frame: a revision"
+            "invalid Last-Event-ID '{shown}'; expected a revision number"
         ))
     })
 }
@@ -163,11 +178,11 @@ fn asks(queries: &[Query], placed: bool) -> Result<Vec<Ask>, Box<Problem>> {
         let id = match &query.id {
             Some(id) if (1..=ID_CHARS).contains(&id.len()) => id.clone(),
             Some(_) => {
-                let why = format!("query {at}: an id has 1 to {ID_CHARS} bytes");
+                let why = format!("query {at}: the id must be 1 to {ID_CHARS} bytes long");
                 return Err(malformed(why));
             }
             None if placed => at.to_string(),
-            None => return Err(malformed(format!("query {at} to add has no id"))),
+            None => return Err(malformed(format!("query {at} in 'add' needs an id"))),
         };
         let args = query.args.as_ref().map_or("{}", |args| args.get());
         // What no function can have, or be called, is told of this query, as all else that is wrong
@@ -194,8 +209,7 @@ fn too_many(wait: Duration, request_id: &str) -> Response {
         code::OVERLOADED,
         "Overloaded",
         format!(
-            "too many watches are being opened on this node; come back in {:.1} s, or ask \
-             another one",
+            "too many watches are being opened on this node; retry in {:.1} s or use another node",
             wait.as_secs_f64()
         ),
     )

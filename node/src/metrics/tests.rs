@@ -144,6 +144,11 @@ fn full() -> String {
 
 #[test]
 fn promtool_finds_nothing_to_complain_of() {
+    if !std::env::var("FLOWER_TEST_TOOLS").is_ok_and(|value| value == "1") {
+        // Written directly, because the test harness hides `eprintln!` output.
+        let note = b"skipped the promtool check: set FLOWER_TEST_TOOLS=1 to run it\n";
+        return std::io::stderr().write_all(note).unwrap();
+    }
     let mut promtool = Command::new("promtool")
         .args(["check", "metrics"])
         .stdin(Stdio::piped())

@@ -159,6 +159,8 @@ pub struct Node {
     pub base: u16,
     /// Shown at its admin API.
     pub admin_token: Option<String>,
+    /// The loopback address, as written in a URL.
+    host: &'static str,
     dir: PathBuf,
     process: Option<Process>,
 }
@@ -171,7 +173,19 @@ impl Node {
 
     /// The same for one whose admin API asks for a token.
     pub fn start_with(dir: &Path, name: &str, more: &[&str], admin_token: Option<&str>) -> Self {
+        Self::start_on("127.0.0.1", dir, name, more, admin_token)
+    }
+
+    /// Starts a node on the given loopback address.
+    pub fn start_on(
+        host: &'static str,
+        dir: &Path,
+        name: &str,
+        more: &[&str],
+        admin_token: Option<&str>,
+    ) -> Self {
         let mut node = Self {
+            host,
             base: free_ports(),
             admin_token: admin_token.map(str::to_owned),
             dir: dir.join(name),
@@ -191,7 +205,7 @@ impl Node {
         let mut command = flower(&[
             "serve",
             "--listen",
-            "127.0.0.1",
+            self.host,
             "--memory-limit-bytes",
             "512Mi",
         ]);
@@ -215,13 +229,13 @@ impl Node {
     }
 
     pub fn client(&self) -> String {
-        format!("http://127.0.0.1:{}", self.base)
+        format!("http://{}:{}", self.host, self.base)
     }
     pub fn peer(&self) -> String {
-        format!("127.0.0.1:{}", self.base + 1)
+        format!("{}:{}", self.host, self.base + 1)
     }
     pub fn admin(&self) -> Endpoint {
-        Endpoint(format!("http://127.0.0.1:{}", self.base + 2))
+        Endpoint(format!("http://{}:{}", self.host, self.base + 2))
     }
 
     /// What calls its admin API.

@@ -1,6 +1,8 @@
 //! Clients that mean no good: requests of arbitrary and damaged bytes, heads and bodies that
 //! never end, crowds of connections, floods of streams. The node answers others meanwhile, closes
 //! what does not come to an end, and neither its memory nor its connections grow with it.
+// Memory, descriptors and sockets are measured through /proc.
+#![cfg(target_os = "linux")]
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod floods;

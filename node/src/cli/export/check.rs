@@ -1,7 +1,7 @@
 //! Whether the lines of an export are whole: read as they come, a line at a time.
 
 use flower_api::export::{Counts, End, FORMAT, GivenUp, Header, Line};
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 use sha2::{Digest, Sha256};
 
 /// A line may have so many bytes: a bundle as JSON, and a manifest beside it.
@@ -24,6 +24,7 @@ pub(in crate::cli) struct Check {
     header: Option<Header>,
     counts: Counts,
     lines: u64,
+    blank_lines: u64,
     end: Option<End>,
     bytes: u64,
 }
@@ -62,7 +63,10 @@ impl Check {
         }
         self.line.extend_from_slice(bytes);
         match self.line.len() > LINE_BYTES {
-            true => Err(format!("line {} is too long for an export", self.lines + 1)),
+            true => Err(format!(
+                "line {} exceeds the limit of 64 MiB",
+                self.lines + 1
+            )),
             false => Ok(()),
         }
     }
@@ -77,10 +81,18 @@ impl Check {
         self.counts.rows
     }
 
+    /// Hashes a line as it was exported, whatever whitespace has been added around it.
     fn whole_line(&mut self, line: &[u8]) -> Result<(), String> {
+        let line = line.trim_ascii();
+        if line.is_empty() {
+            self.blank_lines += 1;
+            return Ok(());
+        }
         let at = self.lines;
         if self.end.is_some() {
-            return Err(format!("line {at} comes after the end"));
+            return Err(format!(
+                "unexpected data on line {at}, after the end record"
+            ));
         }
         if kind(line) == "givenUp" {
             return Err(given_up(line));
@@ -90,13 +102,13 @@ impl Check {
         } else {
             let counts = &mut self.counts;
             match kind(line) {
-                "bundle" if at == 2 => {}
+                "bundle" if at - self.blank_lines == 2 => {}
                 "row" => counts.rows += 1,
                 "receipt" => counts.receipts += 1,
                 "root" => counts.roots += 1,
                 "cell" => counts.cells += 1,
                 "end" => return self.ends(line),
-                other => return Err(format!("line {at} is of no known kind ('{other:.20}')")),
+                other => return Err(format!("unknown record type '{other:.20}' on line {at}")),
             }
         }
         self.hash.update(line);
@@ -106,13 +118,13 @@ impl Check {
 
     fn ends(&mut self, line: &[u8]) -> Result<(), String> {
         let Ok(Line::End(end)) = serde_json::from_slice(line) else {
-            return Err("its last line is damaged".into());
+            return Err("the end record is invalid".into());
         };
         let sha256 = hex::encode(self.hash.finalize_reset());
         if end.counts != self.counts || end.sha256 != sha256 {
             return Err(format!(
-                "its lines are not those that it ends with: it is damaged (checksum {sha256}, \
-                 not {})",
+                "checksum mismatch: the file changed after it was exported (computed {sha256}, \
+                 expected {})",
                 end.sha256
             ));
         }
@@ -124,13 +136,16 @@ impl Check {
     ///
     /// # Errors
     /// When the export is cut short.
-    pub fn finish(self) -> Result<Whole, String> {
+    pub fn finish(mut self) -> Result<Whole, String> {
         let cut = format!(
-            "it is cut short: after {} lines its end is missing",
+            "the file is truncated: no end record after {} lines",
             self.lines
         );
-        if !self.line.is_empty() {
-            return Err(cut);
+        // The final newline is optional, but a partial line means that the file is truncated.
+        if self.end.is_some() || serde_json::from_slice::<IgnoredAny>(&self.line).is_ok() {
+            let last = std::mem::take(&mut self.line);
+            self.lines += 1;
+            self.whole_line(&last)?;
         }
         let (header, end) = self.header.zip(self.end).ok_or(cut)?;
         Ok(Whole {
@@ -144,16 +159,17 @@ impl Check {
 fn given_up(line: &[u8]) -> String {
     match serde_json::from_slice(line) {
         Ok(Line::GivenUp(GivenUp { why })) => why,
-        _ => "its last line is damaged".into(),
+        _ => "the end record is invalid".into(),
     }
 }
 
 fn header(line: &[u8]) -> Result<Header, String> {
-    let none = "its first line is not the header of an export";
+    let none =
+        "the first line is not the header of an export; use a file written by `flower export`";
     let AnyHeader { header } = serde_json::from_slice(line).map_err(|_| none)?;
     if header.format != u64::from(FORMAT) {
         return Err(format!(
-            "it has format {}, and this version of the program reads format {FORMAT}: use the \
+            "the file has format {}, but this version reads format {FORMAT}; use the Flower \
              version that wrote it",
             header.format
         ));
@@ -198,19 +214,23 @@ mod tests {
             let whole = check(&good, piece).unwrap();
             assert_eq!((whole.end.counts.rows, whole.bytes), (1, good.len() as u64));
         }
-        for cut in 0..good.len() {
+        for cut in 0..good.len() - 1 {
             assert!(check(&good[..cut], 16).is_err(), "cut at {cut}");
         }
         let damaged = good.replace("\"row\":1", "\"row\":3");
-        assert!(check(&damaged, 9).unwrap_err().contains("damaged"));
+        assert!(
+            check(&damaged, 9)
+                .unwrap_err()
+                .contains("checksum mismatch")
+        );
         let other = good.replace("\"format\":1", "\"format\":2");
         assert!(check(&other, 9).unwrap_err().contains("format 2"));
         for (bad, why) in [
             (format!("{good}{{\"row\":1}}\n"), "after the end"),
-            (text("{\"rows\":1}\n"), "no known kind"),
+            (text("{\"rows\":1}\n"), "unknown record type"),
             (text("{\"givenUp\":{\"why\":\"no room\"}}\n"), "no room"),
             ("nothing\n".into(), "header"),
-            (String::new(), "cut short"),
+            (String::new(), "truncated"),
         ] {
             let said = check(&bad, 64).unwrap_err();
             assert!(said.contains(why), "{said}");

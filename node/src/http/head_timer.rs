@@ -1,0 +1,100 @@
+//! The two timeouts between HTTP/1.1 requests: a long one while the connection is idle, and a
+//! short one once a request head has started to arrive.
+//!
+//! hyper has a single timeout for both. It starts a sleep whenever it waits for a request head
+//! and polls it after every incomplete read, so this timer picks the duration itself.
+
+use std::{
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Context, Poll},
+    time::{Duration, Instant},
+};
+
+use hyper::rt::{Sleep, Timer};
+use parking_lot::Mutex;
+
+use crate::env::{Env, Fut};
+
+/// Time allowed for a request head, and for the first bytes of a connection.
+pub(super) const HEADER_LIMIT: Duration = Duration::from_secs(10);
+
+/// The timer of one connection.
+#[derive(Clone)]
+pub(super) struct HeadTimer(Arc<Shared>);
+
+struct Shared {
+    env: Env,
+    idle_timeout: Duration,
+    /// Whether the connection is past its first request, which gets no idle time.
+    reused: AtomicBool,
+    /// Whether bytes have arrived since the current wait began.
+    received: AtomicBool,
+}
+
+impl HeadTimer {
+    pub(super) fn new(env: &Env, idle_timeout: Duration) -> Self {
+        Self(Arc::new(Shared {
+            env: env.clone(),
+            idle_timeout,
+            reused: AtomicBool::new(false),
+            received: AtomicBool::new(false),
+        }))
+    }
+
+    /// Records that bytes were read from the connection.
+    pub(super) fn received(&self) {
+        self.0.received.store(true, Relaxed);
+    }
+
+    fn wait(&self) -> Pin<Box<dyn Sleep>> {
+        let shared = Arc::clone(&self.0);
+        shared.received.store(false, Relaxed);
+        let idle = shared.reused.swap(true, Relaxed);
+        let limit = if idle {
+            shared.idle_timeout
+        } else {
+            HEADER_LIMIT
+        };
+        let sleep = Mutex::new(shared.env.sleep(limit));
+        Box::pin(Wait {
+            shared,
+            idle,
+            sleep,
+        })
+    }
+}
+
+impl Timer for HeadTimer {
+    fn sleep(&self, _: Duration) -> Pin<Box<dyn Sleep>> {
+        self.wait()
+    }
+
+    fn sleep_until(&self, _: Instant) -> Pin<Box<dyn Sleep>> {
+        self.wait()
+    }
+}
+
+struct Wait {
+    shared: Arc<Shared>,
+    idle: bool,
+    /// Never locked: the mutex only provides the `Sync` that hyper requires.
+    sleep: Mutex<Fut<'static, ()>>,
+}
+
+impl Future for Wait {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        if self.idle && self.shared.received.load(Relaxed) {
+            self.idle = false;
+            self.sleep = Mutex::new(self.shared.env.sleep(HEADER_LIMIT));
+        }
+        self.sleep.get_mut().as_mut().poll(cx)
+    }
+}
+
+impl Sleep for Wait {}
