@@ -46,9 +46,7 @@ pub enum Unauthenticated {
     #[error("send a token in the header 'Authorization: Bearer <token>'")]
     Missing,
     /// The token is not one of this API's.
-    #[error(
-        "this token is not among those that open this API; the node reads its tokens from its FLOWER_AUTH_DIR"
-    )]
+    #[error("invalid token for this API; use one of the tokens in the node's FLOWER_AUTH_DIR")]
     Wrong,
 }
 

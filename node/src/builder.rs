@@ -126,18 +126,20 @@ impl Task {
                 let moved = !matches!(self.pending(), Ok(Some(now)) if now == stand);
                 self.pace.made(self.env.clock.mono() - begun, moved);
                 match end {
-                    Some(PageEnd::Active) => tracing::info!("the deployment is built and active"),
+                    Some(PageEnd::Active) => {
+                        tracing::info!("build finished; the deployment is active")
+                    }
                     Some(PageEnd::Failed(why)) => tracing::warn!(why, "the build failed"),
                     Some(PageEnd::Going) | None => {}
                 }
             }
-            Ok(other) => tracing::error!(?other, "the lane gave another answer than a page's"),
+            Ok(other) => tracing::error!(?other, "unexpected sequencer reply to a build batch"),
             Err(problem) if is_budget(&problem) => {
-                tracing::debug!(%problem, "a page of the build was too large");
+                tracing::debug!(%problem, "build batch was too large");
                 self.pace.too_large(&problem);
             }
             Err(problem) => {
-                tracing::debug!(%problem, "a page of the build is tried again");
+                tracing::debug!(%problem, "retrying a build batch");
                 self.env.sleep(RETRY).await;
             }
         }
@@ -210,9 +212,9 @@ impl Pace {
         self.stuck += 1;
         if self.stuck >= HOPELESS {
             let setting = problem.setting.as_ref();
-            let setting = setting.map_or(String::new(), |name| format!("; {name} allows more"));
+            let setting = setting.map_or(String::new(), |name| format!("; raise {name}"));
             let why = format!(
-                "a single row is too much to build: {}{setting}",
+                "a single row exceeds the build limits: {}{setting}",
                 problem.detail
             );
             self.hopeless = Some(why);

@@ -30,32 +30,31 @@ mod watch;
 pub use failure::{Failure, exit};
 use target::{AdminTarget, ClientTarget};
 
-const EXIT_CODES: &str = "\
-Exit codes:
-  0   done
-  1   failed here: a file that cannot be read, a setting that cannot be
-  2   the command line was not understood
-  3   refused by the node, or the function ended with a fault
-  4   the node cannot be reached or does not answer; a `call` was not sent
-  5   nobody knows whether it happened: run it again with the same --key
-  141 whoever read the output has gone
-  70  `serve` ended by an error that it cannot go on after";
+const EXIT_CODES: &str = "Exit codes:\n  \
+     0   success\n  \
+     1   local error, such as an unreadable file or an invalid setting\n  \
+     2   invalid command line\n  \
+     3   the node rejected the request, or the function returned an error\n  \
+     4   the node is unreachable or not responding; a `call` was not sent\n  \
+     5   outcome unknown: retry with the same --key\n  \
+     70  `serve` stopped after a fatal error\n  \
+     141 broken pipe";
 
-/// Flower, a replicated application database: runs its nodes and talks to them.
+/// Server and command-line client for Flower, a replicated application database.
 #[derive(Debug, Parser)]
 #[command(name = "flower", version, after_help = EXIT_CODES, max_term_width = 100)]
 pub struct Cli {
-    /// How results are printed.
+    /// Output format.
     #[arg(long, global = true, value_enum, default_value = "text")]
     output: Output,
     #[command(subcommand)]
     command: Command,
 }
 
-/// How results are printed.
+/// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON document, for scripts.
     Json,
@@ -63,45 +62,44 @@ pub enum Output {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs a node of a cluster. Every flag is also a variable of the environment.
+    /// Run a cluster node. Every flag can also be set as an environment variable.
     Serve,
-    /// Runs an application on this computer alone, and again whenever its file changes.
+    /// Run an application on a local node and redeploy it when its file changes.
     ///
-    /// Variables of the environment set limits and the like, as for `serve`; but for addresses,
-    /// data and tokens: it answers this computer alone, keeps its data where --data says, and asks
-    /// for no token.
+    /// The environment variables of `serve` apply, except those for addresses, data and tokens:
+    /// the node listens on loopback only, stores its data in --data, and requires no token.
     Dev(DevArgs),
-    /// Looks into a bundle before it is deployed: what it declares, what it would change.
+    /// Validate a bundle and show its declarations and the changes it would make.
     ///
-    /// It is loaded here, under the limits that nodes have by default. Exits with 1 when a derived
-    /// value does what is an error there, or a function reads a table or an index that there is not.
+    /// The bundle is loaded locally with the default limits. Exits with 1 if a derived value uses
+    /// a forbidden operation, or a function reads an undeclared table or index.
     Check(check::CheckArgs),
-    /// Makes a bundle the application of a cluster.
+    /// Deploy a bundle to a cluster.
     Deploy(deploy::DeployArgs),
-    /// Calls a mutation, exactly once: tried again under the same key until its outcome is known.
+    /// Call a mutation exactly once, retrying with the same key until the outcome is known.
     Call(call::CallArgs),
-    /// Calls a query.
+    /// Run a query.
     Query(call::QueryArgs),
-    /// Shows a query's result, and again whenever it changes, until interrupted.
+    /// Print a query's result each time it changes, until interrupted.
     Watch(watch::WatchArgs),
-    /// Shows where a derived value comes from, or what a query reads and uses.
+    /// Show the dependencies of a derived value, or the reads and resource use of a query.
     #[command(subcommand)]
     Explain(explain::Explain),
-    /// Writes rows, receipts and application of a database into a file, all of one revision.
+    /// Export the application, rows and receipts at a single revision.
     Export(export::ExportArgs),
-    /// Brings an export into a database that is empty; goes on where it broke off.
+    /// Import an export into an empty database, or resume an interrupted import.
     Import(import::ImportArgs),
-    /// Shows the members of a cluster, their roles and how far each is.
+    /// Show the cluster's members, their roles and their replication lag.
     Status(StatusArgs),
-    /// Shows what a node takes of memory and disk.
+    /// Show a node's memory and disk use.
     Footprint(StatusArgs),
-    /// Hands leadership over and turns the node unready, so that it may be stopped.
+    /// Transfer leadership and mark the node not ready, so that it can be stopped.
     PrepareStop(StatusArgs),
-    /// Makes what one node holds the whole group, when its quorum is lost for good.
+    /// Rebuild the group from this node's data after a permanent loss of quorum.
     ///
-    /// Without --accept-loss-after it only shows what would be kept and lost. Run it on the most
-    /// advanced of the nodes that are left, and only when the others cannot come back: what they
-    /// alone held is lost, and their data never takes part again.
+    /// Without --accept-loss-after, this only shows what would be kept and lost. Run it on the
+    /// surviving node with the most recent log, and only if the other members cannot return:
+    /// writes that only they had are lost, and they can never rejoin with their old data.
     Recover(recover::RecoverArgs),
     /// Turn a copied data directory into an independent cluster.
     ///
@@ -109,9 +107,9 @@ enum Command {
     /// node: it takes a new cluster id, exits, and is the only member from its next start. On
     /// Kubernetes, set the flowerdb.dev/fork annotation instead.
     Fork(StatusArgs),
-    /// Measures memory, disk and time with the program `flower-bench`, which is not shipped.
+    /// Run benchmarks with `flower-bench`, which must be built from source.
     Bench(bench::BenchArgs),
-    /// Prints completions for a shell.
+    /// Print a shell completion script.
     Completions {
         /// The shell.
         #[arg(value_enum)]
@@ -119,15 +117,15 @@ enum Command {
     },
 }
 
-/// What `flower dev` is given.
+/// Arguments of `flower dev`.
 #[derive(Debug, Clone, Args)]
 pub struct DevArgs {
-    /// The application: one JavaScript module.
+    /// The application, a single JavaScript module.
     pub app: PathBuf,
-    /// Folder that keeps the data; a temporary one, removed at the end, when not given.
+    /// Data directory; by default a temporary directory that is removed on exit.
     #[arg(long, value_name = "DIR")]
     pub data: Option<PathBuf>,
-    /// Port of the client API; the two above it are the peers' and the admin API's.
+    /// Client API port; the next two ports are used for peers and the admin API.
     #[arg(long, value_name = "PORT", default_value_t = flower_api::ports::CLIENT)]
     pub port: u16,
 }
@@ -191,7 +189,7 @@ fn block_on(work: impl Future<Output = Result<(), Failure>>) -> Result<(), Failu
         .enable_all()
         .build();
     runtime
-        .map_err(|e| Failure::here(format!("no runtime: {e}")))?
+        .map_err(|e| Failure::here(format!("cannot start the async runtime: {e}")))?
         .block_on(work)
 }
 

@@ -31,7 +31,7 @@ pub enum NoAnswer {
         why: String,
     },
     /// The request may have been carried out, its answer is lost.
-    #[error("{url} did not answer: {why}")]
+    #[error("{url} did not respond: {why}")]
     Lost {
         /// Base of the API that was called.
         url: String,
@@ -42,7 +42,7 @@ pub enum NoAnswer {
 
 /// Not the base URL of a node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("'{url}' is not the address of a node: {why}")]
+#[error("invalid node URL '{url}': {why}")]
 pub struct BadUrl {
     url: String,
     why: &'static str,
@@ -66,22 +66,18 @@ impl Api {
             url: url.to_owned(),
             why,
         };
-        let parsed: Uri = url
-            .parse()
-            .map_err(|_| bad("write it as http://host:port"))?;
+        let parsed: Uri = url.parse().map_err(|_| bad("expected http://host:port"))?;
         if parsed.scheme_str() == Some("https") {
-            return Err(bad(
-                "nodes do not serve TLS yet; write it as http://host:port",
-            ));
+            return Err(bad("nodes do not support TLS; use http://host:port"));
         }
         let plain = parsed.scheme_str() == Some("http") && parsed.authority().is_some();
         if !plain || !matches!(parsed.path(), "" | "/") || parsed.query().is_some() {
-            return Err(bad("write it as http://host:port"));
+            return Err(bad("expected http://host:port"));
         }
         let token = token.map(|token| HeaderValue::try_from(format!("Bearer {token}")));
         let mut token = token
             .transpose()
-            .map_err(|_| bad("the token holds characters that no token has"))?;
+            .map_err(|_| bad("the token contains invalid characters"))?;
         if let Some(token) = &mut token {
             token.set_sensitive(true);
         }
@@ -140,7 +136,7 @@ impl Api {
             self.whole(head, body).await.map(Err)
         };
         let in_time = tokio::time::timeout(limit, exchange).await;
-        in_time.unwrap_or_else(|_| Err(self.lost(format!("no answer within {limit:?}"))))
+        in_time.unwrap_or_else(|_| Err(self.lost(format!("no response within {limit:?}"))))
     }
 
     /// Sends one request and reads the whole answer.
@@ -162,7 +158,7 @@ impl Api {
         };
         let seconds = limit.as_secs_f32();
         let in_time = tokio::time::timeout(limit, exchange).await;
-        in_time.unwrap_or_else(|_| Err(self.lost(format!("no answer within {seconds} s"))))
+        in_time.unwrap_or_else(|_| Err(self.lost(format!("no response within {seconds} s"))))
     }
 
     fn lost(&self, why: String) -> NoAnswer {

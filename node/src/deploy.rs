@@ -64,7 +64,7 @@ impl Service {
                     code::TOO_LARGE,
                     "Too large",
                     format!(
-                        "the bundle has {} bytes; at most {limit} are taken",
+                        "the bundle is {} bytes; the limit is {limit}",
                         call.source.len()
                     ),
                 )
@@ -111,7 +111,7 @@ impl Service {
                 tracing::info!(hash = deployed.hash, changed, "deployed");
                 Ok(deployed)
             }
-            other => Err(another_answer("a deployment's", &other)),
+            other => Err(another_answer("a deployment", &other)),
         }
     }
 
@@ -177,10 +177,10 @@ pub(crate) fn builds(
 /// Carries the answer that whoever waits will want in the end.
 fn still_built(build: &BuildInfo, deployed: &Deployed) -> Problem {
     let detail = format!(
-        "{build}; it becomes active when that is done, and what runs serves meanwhile. Deploy \
-         the same again to wait for it, or look with `flower status`"
+        "{build}; the current deployment stays active until the build finishes. Deploy the same \
+         bundle again to wait for it, or check `flower status`"
     );
-    let title = "The deployment is being built";
+    let title = "Build in progress";
     let mut problem = Problem::new(503, admin::code::BUILDING, title, detail).retryable();
     problem.data = serde_json::to_value(deployed).ok();
     problem
@@ -188,6 +188,6 @@ fn still_built(build: &BuildInfo, deployed: &Deployed) -> Problem {
 
 fn replaced(hash: &str) -> Problem {
     let hash = hash.get(..12).unwrap_or(hash);
-    let detail = format!("another deployment took the place of {hash} while that was built");
+    let detail = format!("deployment {hash} was superseded by another deployment during its build");
     Problem::new(409, admin::code::BAD_BUNDLE, "Replaced", detail)
 }

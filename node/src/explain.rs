@@ -134,7 +134,7 @@ type Ended = Result<(u64, Cost, ReadSet), (Problem, Option<Cost>, Option<ReadSet
 
 /// It has a result here, since an explanation has more time than a call.
 fn too_slow(wall_ms: u64) -> Problem {
-    let detail = format!("a call of it is stopped after {wall_ms} ms");
+    let detail = format!("the query exceeds the time limit of {wall_ms} ms");
     Problem::new(500, code::BUDGET, "Budget exceeded", detail).setting(setting::WALL_MS)
 }
 
@@ -193,12 +193,7 @@ fn budgets(cost: &Cost, micros: u64, result: u64, limits: &Limits) -> Vec<Budget
             setting::CELLS,
         ),
         ("gas", cost.gas, limits.gas, setting::GAS),
-        (
-            "bytes of the result",
-            result,
-            limits.result_bytes,
-            setting::RESULT,
-        ),
+        ("result bytes", result, limits.result_bytes, setting::RESULT),
         (
             "milliseconds",
             micros.div_ceil(1_000),

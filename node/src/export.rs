@@ -55,7 +55,7 @@ impl Service {
             revision: view.revision(),
             cells,
         };
-        tracing::info!(revision = %source.revision, cells, "an export begins");
+        tracing::info!(revision = %source.revision, cells, "export started");
         let exporter = Exporter::new(view as Arc<dyn View>, source);
         let (give, pages) = mpsc::channel(AHEAD);
         let stall = Duration::from_millis(self.settings.watches.stall_ms);
@@ -88,7 +88,7 @@ async fn make(
         ended = hand_out(&env, exporter, give, stall) => ended,
     };
     if let Err(why) = ended {
-        tracing::warn!(why, "an export is given up");
+        tracing::warn!(why, "export aborted");
         last.send(Ok(given_up(why)));
     }
 }
@@ -126,12 +126,12 @@ async fn hand_out(
             match env.within(stall, give.send(Ok(piece))).await {
                 Some(Ok(())) => {}
                 Some(Err(_)) => {
-                    tracing::info!("an export is given up: whoever asked for it has gone");
+                    tracing::info!("export aborted: the client disconnected");
                     return Ok(());
                 }
                 None => {
                     return Err(format!(
-                        "nothing of it was taken for {stall:?} [setting: FLOWER_CLIENT_STALL_MS]"
+                        "the client read nothing for {stall:?} [setting: FLOWER_CLIENT_STALL_MS]"
                     ));
                 }
             }
@@ -151,7 +151,7 @@ fn busy() -> Problem {
         429,
         code::OVERLOADED,
         "Overloaded",
-        "another export of this node is under way; wait for it, or ask another node",
+        "another export is in progress on this node; wait for it or use another node",
     )
     .retryable()
 }
@@ -166,7 +166,7 @@ mod tests {
     #[tokio::test]
     async fn an_export_that_nobody_takes_or_that_has_no_room_lets_go_and_says_why() {
         let env = Env::real(Arc::new(SimDisk::new(1))).unwrap();
-        for (full, expected) in [(false, "nothing of it was taken"), (true, "no room")] {
+        for (full, expected) in [(false, "the client read nothing"), (true, "no room")] {
             let source = Source {
                 cluster: None,
                 group: flower_api::GroupId(0),

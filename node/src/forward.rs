@@ -94,7 +94,7 @@ impl Forwarder {
         };
         let answer = async {
             let response = client.request(request).await.map_err(|error| {
-                tracing::debug!(%error, "a call could not be sent on");
+                tracing::debug!(%error, "cannot forward a request");
                 if error.is_connect() {
                     NoAnswer::NotSent
                 } else {

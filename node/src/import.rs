@@ -68,11 +68,11 @@ impl Service {
                         && self.env.clock.mono() < enough => {}
                 Reply::Imported(imported) => {
                     if imported.finished {
-                        tracing::info!(rows = imported.written.rows, "an import is done");
+                        tracing::info!(rows = imported.written.rows, "import finished");
                     }
                     return Ok(imported);
                 }
-                other => return Err(another_answer("an import's", &other)),
+                other => return Err(another_answer("an import", &other)),
             }
         }
     }
@@ -87,8 +87,8 @@ impl Service {
     ) -> Result<Option<Manifest>, Box<Problem>> {
         if header.format != export::FORMAT || header.revision > LAST_REVISION {
             return Err(refused(&format!(
-                "it has format {} and revision {}; this version reads format {} and revisions \
-                 up to {LAST_REVISION}",
+                "the export has format {} and revision {}; this version supports format {} and \
+                 revisions up to {LAST_REVISION}",
                 header.format,
                 header.revision,
                 export::FORMAT
@@ -106,7 +106,7 @@ impl Service {
         let bundle = match line {
             Ok(Line::Bundle(Bundle { source, .. })) => source,
             Ok(_) => return Err(refused("the bundle is missing")),
-            Err(why) => return Err(refused(&format!("the bundle: {why}"))),
+            Err(why) => return Err(refused(&format!("invalid bundle: {why}"))),
         };
         let inspect =
             move |isolates: &mut Isolates, deadline: &_| isolates.inspect(&bundle, deadline);
@@ -118,8 +118,8 @@ impl Service {
 }
 
 fn refused(why: &str) -> Box<Problem> {
-    let title = "The export is refused";
-    let detail = format!("{why}; nothing is written");
+    let title = "Invalid export";
+    let detail = format!("{why}; nothing was written");
     let problem = Problem::new(422, admin::code::BAD_EXPORT, title, detail);
     Box::new(problem)
 }

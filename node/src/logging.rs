@@ -14,7 +14,8 @@ use crate::config::LogFormat;
 /// A filter that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "FLOWER_LOG is '{filter}', which is no filter of log lines: {why}; use a level (error, warn, info, debug, trace) or target=level, several with commas"
+    "FLOWER_LOG is '{filter}', which is not a valid log filter: {why}; use a comma-separated \
+     list of levels (error, warn, info, debug, trace) or target=level pairs"
 )]
 pub struct BadFilter {
     filter: String,

@@ -222,7 +222,7 @@ impl Metrics {
         let mut text = Vec::new();
         // Writing into a vector fails only for a family without metrics, and none is made.
         if let Err(why) = TextEncoder::new().encode(&families, &mut text) {
-            tracing::error!(%why, "metrics cannot be written");
+            tracing::error!(%why, "cannot encode metrics");
         }
         String::from_utf8_lossy(&text).into_owned()
     }

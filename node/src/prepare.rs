@@ -227,10 +227,10 @@ fn not_to_deploy(
         (Some(newest), Some(seen)) if newest > seen => Some(Problem::new(
             409,
             admin::code::STALE_DEPLOYMENT,
-            "The deployment is stale",
+            "Stale deployment request",
             format!(
-                "the call was planned when revision {seen} had the last deployment, and there was \
-                 one at revision {newest}: it came late, and is planned anew if it is still wanted"
+                "the request expects the deployment at revision {seen}, but the latest is at \
+                 revision {newest}; read the current deployment and retry"
             ),
         )),
         _ => None,
@@ -247,10 +247,10 @@ fn owned_by_another(
         (Some(owner), None) => Some(Problem::new(
             409,
             admin::code::APP_MANAGED,
-            "The application is managed",
+            "Application managed by the operator",
             format!(
                 "the application is deployed from ConfigMap {owner}: change it there, or remove \
-                 'app' from the FlowerCluster to deploy by hand"
+                 'app' from the FlowerCluster to deploy manually"
             ),
         )),
         _ => None,
@@ -297,7 +297,7 @@ pub fn owner(view: &dyn View) -> Result<Option<StoredOwner>, ViewError> {
     view.get(Space::Meta, meta::OWNER)?
         .map(|bytes| {
             serde_json::from_slice(&bytes)
-                .map_err(|e| ViewError(format!("the stored owner is damaged: {e}")))
+                .map_err(|e| ViewError(format!("the stored owner record is corrupt: {e}")))
         })
         .transpose()
 }
@@ -323,7 +323,7 @@ pub fn owner_after(
         Box::new(Problem::new(
             409,
             admin::code::STALE_SPEC,
-            "The FlowerCluster is stale",
+            "Stale FlowerCluster",
             detail,
         ))
     };
@@ -331,9 +331,9 @@ pub fn owner_after(
         None => Ok(Some(new)),
         Some(stored) if stored.uid == new.uid => match new.generation.cmp(&stored.generation) {
             std::cmp::Ordering::Less => Err(stale(format!(
-                "the call comes from generation {} of FlowerCluster {}, and the group has acted \
-                 for generation {}: the cluster's API was restored from an old copy, or an old \
-                 operator still runs",
+                "the request is from generation {} of FlowerCluster {}, but the group has \
+                 already seen generation {}; check whether Kubernetes was restored from a backup \
+                 or an old operator is still running",
                 new.generation, new.uid, stored.generation
             ))),
             std::cmp::Ordering::Equal => Ok(None),
@@ -341,8 +341,8 @@ pub fn owner_after(
         },
         Some(_) if adopt => Ok(Some(new)),
         Some(stored) => Err(stale(format!(
-            "the call comes from FlowerCluster {}, and the group belongs to {}; one that takes \
-             over volumes must adopt them",
+            "the request is from FlowerCluster {}, but the group belongs to {}; a new \
+             FlowerCluster must adopt existing volumes first",
             new.uid, stored.uid
         ))),
     }
@@ -352,8 +352,8 @@ fn not_formed() -> Problem {
     Problem::new(
         503,
         code::NOT_FORMED,
-        "The group is not formed",
-        "the group has not reached its size yet; mutations are accepted once it has",
+        "Group not formed",
+        "the group has not reached its initial size; retry when all members have joined",
     )
     .retryable()
 }
@@ -375,8 +375,8 @@ pub fn bad_bundle(why: &str) -> Problem {
     Problem::new(
         422,
         admin::code::BAD_BUNDLE,
-        "The bundle is refused",
-        format!("{why}; the application that runs is unchanged"),
+        "Bundle rejected",
+        format!("{why}; the active application is unchanged"),
     )
 }
 
@@ -396,7 +396,7 @@ pub fn number(view: &dyn View, key: &[u8]) -> Result<u64, ViewError> {
     view.get(Space::Meta, key)?.map_or(Ok(0), |bytes| {
         <[u8; 8]>::try_from(&bytes[..])
             .map(u64::from_be_bytes)
-            .map_err(|_| ViewError("a mark is damaged".into()))
+            .map_err(|_| ViewError("a metadata record is corrupt".into()))
     })
 }
 

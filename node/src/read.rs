@@ -58,7 +58,7 @@ pub(crate) fn read_stamp(env: &Env, what: &str, revision: Revision) -> Stamp {
 /// The state cannot be read: the node stops.
 pub(crate) fn unreadable(tasks: &Tasks, error: &ViewError) -> Box<Problem> {
     tasks.fail(Fatal::new(error.to_string()));
-    let detail = "this node cannot read its state and stops; ask another one";
+    let detail = "this node cannot read its state and is stopping; use another node";
     Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
 }
 
@@ -181,20 +181,24 @@ const CONTACT_LOOK: Duration = Duration::from_millis(50);
 
 fn too_stale(ms: u64, contact: Option<Contact>, now: Mono) -> Problem {
     let why = match contact {
-        None => "this node has heard of no leader with a majority".to_owned(),
+        None => "it has had no contact with a leader that has a quorum".to_owned(),
         Some(contact) if (now - contact.at).as_millis() > u128::from(ms) => format!(
-            "its last contact with a leader that has a majority is {} ms old",
+            "its last contact with a leader that had a quorum was {} ms ago",
             (now - contact.at).as_millis()
         ),
         Some(_) => {
-            "it has not applied what was committed at its last contact with the leader".to_owned()
+            "it has not yet applied the entries committed at its last contact with the leader"
+                .to_owned()
         }
     };
     Problem::new(
         503,
         code::TOO_STALE,
         "Too stale",
-        format!("this node cannot answer with a state of the last {ms} ms: {why}; ask another one, or allow more"),
+        format!(
+            "this node cannot guarantee data at most {ms} ms old: {why}; use another node or a \
+             larger bound"
+        ),
     )
     .retryable()
 }
@@ -204,7 +208,7 @@ fn not_recovered() -> Problem {
         503,
         code::NOT_READY,
         "Not ready",
-        "this node has not applied its log yet after a start; ask another one, or again soon",
+        "this node is replaying its log after a restart; retry shortly or use another node",
     )
     .retryable()
 }
@@ -215,8 +219,8 @@ fn behind(min: Revision) -> Problem {
         code::TIMEOUT,
         "Timeout",
         format!(
-            "this node has not applied revision {min} before the deadline; ask another one, or \
-             check that the revision is of this cluster"
+            "timed out waiting for this node to apply revision {min}; use another node, or check \
+             that the revision came from this cluster"
         ),
     )
     .retryable()
@@ -227,7 +231,7 @@ fn no_fence(why: &str) -> Problem {
         503,
         code::NO_QUORUM,
         "No quorum",
-        format!("a fresh read needs the leader and a majority: {why}"),
+        format!("a fresh read requires a leader with a quorum: {why}"),
     )
     .retryable()
 }

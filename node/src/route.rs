@@ -295,7 +295,7 @@ impl Router {
                 return no_quorum();
             }
             problem.detail = format!(
-                "member {} at {} leads; ask it",
+                "the leader is member {} at {}; send the request there",
                 leader.member, leader.address
             );
         }
@@ -361,10 +361,10 @@ fn unreached(leader: &LeaderInfo, at: &str) -> Problem {
     Problem::new(
         503,
         admin::code::NOT_LEADER,
-        "This node does not lead",
+        "Not the leader",
         format!(
-            "member {} leads, and its admin API at {at} cannot be reached from this node; nothing \
-             happened",
+            "this node cannot reach the admin API of the leader (member {}) at {at}; nothing was \
+             applied",
             leader.member
         ),
     )
@@ -377,8 +377,8 @@ fn unanswered(leader: &LeaderInfo, at: &str) -> Problem {
         code::TIMEOUT,
         "Outcome unknown",
         format!(
-            "the call was sent on to member {}, which leads, at {at}, and there is no answer; \
-             do it again, which changes nothing when it is done already",
+            "the request was forwarded to the leader (member {} at {at}), which did not respond; \
+             the request is safe to retry",
             leader.member
         ),
     )
@@ -413,7 +413,7 @@ fn doubtful(answer: Answer, minted: bool) -> Answer {
 
 /// The lane answered a work with what belongs to another kind of work.
 pub(crate) fn another_answer(than: &str, got: &Reply) -> Box<Problem> {
-    let detail = format!("the lane gave another answer than {than}: {got:?}");
+    let detail = format!("unexpected sequencer reply to {than}: {got:?}");
     Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
 }
 
@@ -421,8 +421,8 @@ fn not_leader() -> Problem {
     Problem::new(
         503,
         admin::code::NOT_LEADER,
-        "This node does not lead",
-        "the call was sent on to this node, which does not lead any more",
+        "Not the leader",
+        "the request was forwarded to this node, which is no longer the leader",
     )
     .retryable()
 }
@@ -432,8 +432,8 @@ fn no_quorum() -> Problem {
         503,
         code::NO_QUORUM,
         "No quorum",
-        "no node leads the group: a majority of its members must be up and reach each other; \
-         nothing happened",
+        "the group has no leader; nothing was applied. Check that a majority of members are \
+         running and can reach each other",
     )
     .retryable()
 }

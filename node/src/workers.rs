@@ -437,7 +437,7 @@ impl Workers {
         tracing::error!(
             worker,
             ?bundle,
-            "a worker is stuck in a call and is replaced"
+            "replacing a worker that is stuck in a call"
         );
         self.0.env.lanes.replace(LaneId::Worker(worker));
         self.0.stuck.fetch_add(1, Ordering::Relaxed);
@@ -593,7 +593,7 @@ impl Isolates {
         let hash = deployment.hash.clone();
         let loaded = self.loading(|| Isolate::new(deployment, &self.limits));
         loaded.map_err(|why| {
-            let detail = format!("deployment {hash} does not load on this node: {why}");
+            let detail = format!("cannot load deployment {hash} on this node: {why}");
             CallError::Refused(internal(detail))
         })
     }
@@ -645,8 +645,11 @@ impl Isolates {
             |(kept, active, _): &(String, Revision, Isolate)| kept == hash && *active == since;
         if !self.kept.as_ref().is_some_and(same) {
             self.kept = None;
-            let deployment = deploy::load(view, hash)?
-                .ok_or_else(|| ViewError(format!("deployment {hash} is active and missing")))?;
+            let deployment = deploy::load(view, hash)?.ok_or_else(|| {
+                ViewError(format!(
+                    "the active deployment {hash} is missing from storage"
+                ))
+            })?;
             let stored = deployment.revision;
             let built = self
                 .building
@@ -659,7 +662,9 @@ impl Isolates {
         }
         match &mut self.kept {
             Some((.., isolate)) => Ok(isolate),
-            None => Err(CallError::Storage(ViewError("no isolate was made".into()))),
+            None => Err(CallError::Storage(ViewError(
+                "no JavaScript isolate is available".into(),
+            ))),
         }
     }
 
@@ -680,7 +685,7 @@ fn over_budget(wall_ms: u64) -> Problem {
         500,
         code::BUDGET,
         "Budget exceeded",
-        format!("the function ran for {wall_ms} ms and was stopped; nothing was written"),
+        format!("the function exceeded the time limit of {wall_ms} ms; nothing was written"),
     )
     .setting("FLOWER_LIMIT_WALL_MS")
 }
@@ -691,7 +696,8 @@ fn page_too_slow(wall_ms: u64) -> Problem {
         code::BUDGET,
         "Budget exceeded",
         format!(
-            "a step over what is stored ran for {wall_ms} ms and was stopped; nothing was written"
+            "a batch over stored data exceeded the time limit of {wall_ms} ms; nothing was \
+             written"
         ),
     )
     .setting("FLOWER_LIMIT_BUILD_WALL_MS")
@@ -701,10 +707,11 @@ fn load_too_slow(wall_ms: u64) -> Problem {
     Problem::new(
         422,
         admin::code::BAD_BUNDLE,
-        "The bundle is refused",
+        "Bundle rejected",
         format!(
-            "loading the bundle took longer than {wall_ms} ms, {LOAD_FACTOR} times the time of a \
-             call; the application that runs is unchanged. Do less at the top level of the module"
+            "loading the bundle took longer than {wall_ms} ms ({LOAD_FACTOR} times the call \
+             limit); the active application is unchanged. Do less work at the top level of the \
+             module"
         ),
     )
     .setting("FLOWER_LIMIT_WALL_MS")
@@ -717,8 +724,8 @@ fn not_loaded(wall_ms: u64) -> Problem {
         code::BUDGET,
         "Budget exceeded",
         format!(
-            "its bundle was not loaded within {wall_ms} ms, {LOAD_FACTOR} times the time of a call; \
-             nothing was written"
+            "loading the bundle took longer than {wall_ms} ms ({LOAD_FACTOR} times the call \
+             limit); nothing was written"
         ),
     )
     .setting("FLOWER_LIMIT_WALL_MS")
@@ -730,8 +737,8 @@ pub(crate) fn no_worker() -> Problem {
         504,
         code::TIMEOUT,
         "Timeout",
-        "no worker came free before the deadline, and nothing happened; more workers run more \
-         calls at once",
+        "timed out waiting for a JavaScript worker; nothing was applied. Retry, or configure \
+         more workers",
     )
     .retryable()
     .setting("FLOWER_WORKERS")
@@ -742,7 +749,7 @@ fn overloaded(queue: usize) -> Problem {
         429,
         code::OVERLOADED,
         "Overloaded",
-        format!("{queue} calls wait for a worker already; retry in a moment"),
+        format!("{queue} calls are already waiting for a worker; retry shortly"),
     )
     .retryable()
     .setting("FLOWER_LIMIT_QUEUE")
@@ -753,7 +760,7 @@ fn internal(detail: impl Into<String>) -> Problem {
 }
 
 fn panicked() -> Problem {
-    internal("the evaluation failed in the node itself; its log says more")
+    internal("internal error during evaluation; see the node's log")
 }
 
 #[cfg(test)]

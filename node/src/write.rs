@@ -315,7 +315,9 @@ impl Driver {
             } => self.prepare(job, work, drawn, overlay),
             Effect::Propose { term, batch, entry } => {
                 let Some(lead) = self.led.filter(|lead| lead.term() == term) else {
-                    return Err(Fatal::new("a batch was closed under another leadership"));
+                    return Err(Fatal::new(
+                        "leadership changed before the batch was proposed",
+                    ));
                 };
                 if entry.kind == EntryKind::Mutations {
                     // The last patch is the batch's own mark.
@@ -330,7 +332,7 @@ impl Driver {
                 };
                 self.proposals
                     .send(to_propose)
-                    .map_err(|_| Fatal::new("the proposer is gone"))?;
+                    .map_err(|_| Fatal::new("the proposer has stopped"))?;
             }
             Effect::Reply { ticket, reply } => self.answer(ticket, Ok(reply)),
             Effect::Refuse { ticket, refusal } => self.answer(ticket, Err(refusal)),
@@ -514,8 +516,7 @@ pub fn unknown() -> Problem {
         504,
         code::TIMEOUT,
         "Outcome unknown",
-        "the leader changed while the call was under way; retry with the same key to learn its \
-         outcome",
+        "the leader changed during the call; retry with the same key to get its outcome",
     )
     .unknown()
 }

@@ -131,7 +131,7 @@ fn misuses(app: &str) {
     std::fs::write(app, text).unwrap();
     let (code, said, why) = run(&["check", app]);
     assert!(
-        code == 1 && why.contains("derived values would have errors"),
+        code == 1 && why.contains("derived values use forbidden operations"),
         "{why}"
     );
     for part in [
@@ -233,7 +233,7 @@ fn refusals(url: &str) {
     assert_eq!(told.matches("/kee").count(), 1, "{told}");
     let (code, _, told) = run(&["query", "read", "{", "--url", url]);
     assert_eq!(code, 1);
-    assert!(told.contains("no JSON"), "{told}");
+    assert!(told.contains("not valid JSON"), "{told}");
     let (code, told, _) = run(&[
         "--output",
         "json",
@@ -379,7 +379,7 @@ fn a_node_waits_for_the_process_that_holds_its_data() {
     let node = common::Node::start(dir.path(), "a", &[]);
     common::eventually("it waits", || {
         node.log()
-            .contains("another process holds the data")
+            .contains("locked by another process")
             .then_some(())
     });
     drop(held);
@@ -436,7 +436,7 @@ fn settings_that_cannot_be_are_refused_at_start() {
         "64Mi",
     ]);
     assert_eq!(code, 1);
-    assert!(told.contains("64 MiB cannot hold the node"), "{told}");
+    assert!(told.contains("64 MiB is too small"), "{told}");
 }
 
 #[test]

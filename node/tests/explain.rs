@@ -186,10 +186,7 @@ async fn a_query_that_used_up_a_budget_is_explained_by_all_of_them() {
     let rows = rows.unwrap_or_else(|| panic!("{found}"));
     assert_eq!((&rows["used"], &rows["limit"]), (&json!(51), &json!(50)));
     let (_, text) = shop.explain("text", &["query", "listCustomers"]);
-    assert!(
-        text.contains("refused") && text.contains("BUDGET"),
-        "{text}"
-    );
+    assert!(text.contains("failed") && text.contains("BUDGET"), "{text}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]

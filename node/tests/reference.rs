@@ -24,14 +24,13 @@ fn check(page: &str, expected: &str) {
 
 #[test]
 fn settings() {
-    let mut page = "# Settings of a node\n\n\
-        `flower serve` takes each setting as a flag or as a variable of the environment; the \
-        flag goes first, and an empty variable counts as not set. A variable that begins with \
-        `FLOWER_` and is no setting is refused at start, so that a typing error does not pass \
-        for a default; the variables that Kubernetes makes for Services are left alone. Bytes \
-        are written as a whole number, alone or followed by `Ki`, `Mi` or `Gi`.\n\n\
-        The operator sets them from the FlowerCluster; `spec.pod.env` may set the others.\n\n\
-        | Variable | Flag | Value | Default | What it does |\n\
+    let mut page = "# Node settings\n\n\
+        `flower serve` accepts each setting as a flag or an environment variable. Flags take \
+        precedence, and an empty variable is treated as unset. To catch typos, an unknown \
+        `FLOWER_` variable is an error at startup, except for the variables that Kubernetes \
+        generates for Services. Sizes are integers with an optional `Ki`, `Mi` or `Gi` suffix.\n\n\
+        The operator derives settings from the FlowerCluster; set the others in `spec.pod.env`.\n\n\
+        | Variable | Flag | Value | Default | Description |\n\
         | --- | --- | --- | --- | --- |\n"
         .to_owned();
     for setting in config::SETTINGS {
@@ -50,8 +49,13 @@ fn settings() {
         )
         .unwrap();
     }
-    page += "\nAn error that comes from a limit names its setting.\n\n\
-        ## Variables of the other commands\n\n| Variable | What it is |\n| --- | --- |\n";
+    page += "\nAn error caused by a limit names the setting.\n\n\
+        ## Open files\n\n\
+        At startup, the node raises its soft open-file limit to the hard limit. It needs twice \
+        `FLOWER_LIMIT_CONNECTIONS` plus 384 descriptors, or 4,480 by default. With fewer, it logs \
+        a warning, lowers the connection limit to fit, and limits watches to half of that. A hard \
+        limit of 1,024 allows 320 connections per port and 160 watches.\n\n\
+        ## Client command variables\n\n| Variable | Description |\n| --- | --- |\n";
     for (name, what) in config::CLI_VARIABLES {
         writeln!(page, "| `{name}` | The {what}. |").unwrap();
     }
@@ -63,9 +67,9 @@ fn commands() {
     let mut root = cli::command().term_width(100);
     root.build();
     let mut page = "# The `flower` command\n\n\
-        One program is node and client. Every command that prints a result takes \
-        `--output json`; with it, a failure is a JSON object with the key `error` on standard \
-        output, and the exit code says the same.\n"
+        The same executable is the server and the client. Every command that prints a result \
+        accepts `--output json`. In that mode, a failure is printed to standard output as a JSON \
+        object with an `error` key; exit codes are the same.\n"
         .to_owned();
     writeln!(
         page,
@@ -89,7 +93,7 @@ fn subcommands(of: &mut clap::Command) -> impl Iterator<Item = &mut clap::Comman
 fn describe(command: &mut clap::Command, above: &str, level: usize, page: &mut String) {
     let name = format!("{above} {}", command.get_name());
     let help = if name == "flower serve" {
-        "Runs a node of a cluster. Its flags are those of [the settings](settings.md).\n".to_owned()
+        "Run a cluster node. See [Node settings](settings.md) for its flags.\n".to_owned()
     } else {
         let help = trimmed(&command.render_long_help().to_string());
         format!("```text\n{help}```\n")
@@ -108,12 +112,12 @@ fn trimmed(text: &str) -> String {
 
 #[test]
 fn the_metrics() {
-    let mut page = "# Metrics of a node\n\n\
-        `GET /metrics` on the admin port (7702), without a token, in Prometheus' text format. \
-        Counters start at 0. A value that this host cannot know (no cgroup limit, nothing \
-        stored to divide by) is absent, never 0. The `member` of a lag is told by the leader \
-        only, and names a member id.\n\n\
-        | Name | Type | Labels | What it says |\n| --- | --- | --- | --- |\n"
+    let mut page = "# Node metrics\n\n\
+        `GET /metrics` on the admin port (7702) returns the Prometheus text format and requires \
+        no token. Counters start at 0. Unavailable values, such as the memory limit outside a \
+        cgroup or a ratio for an empty database, are omitted. The `member` label is a member id. \
+        In metric names, `image` means a snapshot.\n\n\
+        | Name | Type | Labels | Description |\n| --- | --- | --- | --- |\n"
         .to_owned();
     for metric in metrics::METRICS {
         let labels: Vec<String> = metric.labels.iter().map(|l| format!("`{l}`")).collect();

@@ -210,10 +210,7 @@ fn planted_secrets_are_found_nowhere() {
     nodes[2].report("it answers", |_| true);
     write_tokens(auth.path(), &format!("{ROTATED}\n{PEER}"));
     common::eventually("new tokens are taken", || {
-        nodes[0]
-            .log()
-            .contains("the tokens have changed")
-            .then_some(())
+        nodes[0].log().contains("tokens reloaded").then_some(())
     });
     nodes[2].kill();
     fs::write(stranger_auth.path().join("admin"), "").unwrap();

@@ -274,7 +274,7 @@ pub mod code {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum AdminError {
     /// No answer: refused, timed out, cut. Says nothing of what the node did.
-    #[error("{endpoint} does not answer: {why}")]
+    #[error("{endpoint} is unreachable: {why}")]
     Unreachable {
         /// Whom we asked.
         endpoint: String,
@@ -285,7 +285,7 @@ pub enum AdminError {
     #[error("refused: {0}")]
     Refused(Box<Problem>),
     /// The answer is not of this API.
-    #[error("{endpoint} answered something that is no answer of the admin API: {why}")]
+    #[error("{endpoint} returned an invalid admin API response: {why}")]
     Garbled {
         /// Whom we asked.
         endpoint: String,

@@ -84,7 +84,7 @@ impl Room {
         let left = self.left.get().checked_sub(1);
         self.left.set(left.ok_or_else(|| {
             let most = self.most;
-            E::custom(format_args!("there are more than {most} values in it"))
+            E::custom(format_args!("it contains more than {most} values"))
         })?);
         Ok(())
     }

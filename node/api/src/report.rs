@@ -264,7 +264,7 @@ impl std::fmt::Display for BuildInfo {
         let hash = self.hash.get(..12).unwrap_or(&self.hash);
         // The estimate may have been too low.
         let total = self.total.max(self.done);
-        write!(f, "{hash} is built: {} of {total} rows", self.done)
+        write!(f, "building {hash}: {} of {total} rows", self.done)
     }
 }
 

@@ -141,7 +141,9 @@ impl MemoryPlan {
 /// The limit is too small.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a memory limit of {} MiB cannot hold the node: program {} + JavaScript heaps {} + log {} + page caches {} + value cache {} MiB, and a headroom of {percent} % on top, make {} MiB; raise resources.limits.memory to that at least{}",
+    "a memory limit of {} MiB is too small: program {} + JavaScript heaps {} + log {} + page \
+     caches {} + value cache {} MiB, plus {percent}% headroom, need {} MiB; raise \
+     resources.limits.memory to at least that{}",
     limit / MIB, fixed / MIB, heaps / MIB, log / MIB, pages / MIB, values / MIB, needed.div_ceil(MIB), if *fixed_caches { " or lower cache.pageCacheBytes and cache.valueCacheBytes" } else { "" }
 )]
 pub struct CannotFit {

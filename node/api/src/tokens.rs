@@ -23,7 +23,7 @@ pub fn parse(text: &str) -> Result<Vec<String>, String> {
         let printable = line.bytes().all(|b| b.is_ascii_graphic());
         if !printable || !(CHARS_MIN..=CHARS_MAX).contains(&line.len()) {
             return Err(format!(
-                "has a line {} that is no token: a token is {CHARS_MIN} to {CHARS_MAX} \
+                "has an invalid token on line {}: a token is {CHARS_MIN} to {CHARS_MAX} \
                  printable ASCII characters without spaces",
                 number + 1
             ));
@@ -31,8 +31,8 @@ pub fn parse(text: &str) -> Result<Vec<String>, String> {
         tokens.push(line.to_owned());
     }
     match tokens.len() {
-        0 => Err("holds no token; put one token a line into it".to_owned()),
-        n if n > MOST => Err(format!("holds {n} tokens; at most {MOST} are used")),
+        0 => Err("contains no token; add one token per line".to_owned()),
+        n if n > MOST => Err(format!("contains {n} tokens; at most {MOST} are allowed")),
         _ => Ok(tokens),
     }
 }

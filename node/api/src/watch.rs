@@ -42,7 +42,7 @@ impl FromStr for WatchId {
     fn from_str(text: &str) -> Result<Self, String> {
         let bad = || {
             let shown: String = text.chars().take(64).collect();
-            format!("'{shown}' is not the id of a watch")
+            format!("'{shown}' is not a valid watch id")
         };
         let (member, number) = text.split_once('-').ok_or_else(bad)?;
         let digits = number.len() == 32 && number.bytes().all(|b| b.is_ascii_hexdigit());

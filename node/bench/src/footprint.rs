@@ -90,7 +90,7 @@ pub fn footprint(dir: &Path, orders: u64, say: &dyn Fn(&str)) -> Result<Run> {
     let spread = samples(&*world.view(), orders, 2 * STARTS as u64)?;
     world.close(false)?;
 
-    say("counting heap");
+    say("measuring the heap");
     let mut heap = heap(dir)?;
     say("starting");
     let mut starts = Vec::new();

@@ -9,7 +9,7 @@ use flower_bench::{alloc::Counting, footprint, page, run::Run};
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
 
-/// Measures what Flower takes of memory, disk and time.
+/// Measure Flower's memory use, disk use and latency.
 #[derive(Parser)]
 #[command(name = "flower-bench", version)]
 struct Cli {
@@ -19,28 +19,29 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Seeds orders in a temporary folder, and measures bytes, heap, starts, reads and mutations
+    /// Load orders into a temporary directory and measure storage, heap, startup, reads and
+    /// mutations
     Footprint {
-        /// How many orders; 300,000 take about two minutes, 1.5 GB of disk and 4 GB of memory
+        /// Number of orders; 300,000 take about two minutes, 1.5 GB of disk and 4 GB of memory
         #[arg(long, value_name = "N", default_value_t = 10_000)]
         orders: u64,
-        /// How the result is printed
+        /// Output format.
         #[arg(long, value_enum, default_value = "text")]
         output: Output,
-        /// Folder for the temporary one
+        /// Parent of the temporary directory
         #[arg(long, value_name = "DIR")]
         dir: Option<PathBuf>,
     },
-    /// Makes the page from runs that were kept as JSON
+    /// Generate the Markdown report from saved JSON runs
     Page {
-        /// The runs
+        /// JSON files of the runs
         runs: Vec<PathBuf>,
     },
 }
 
 #[derive(Clone, Copy, ValueEnum)]
 enum Output {
-    /// A page in Markdown
+    /// A Markdown report
     Text,
     /// The run as JSON
     Json,

@@ -4,19 +4,17 @@ use std::fmt::Write as _;
 
 use crate::run::{BESIDE, Class, Mutation, Run, Start};
 
-/// What the first measurements of the model came to, an order: keys, and bytes of keys and JSON.
-const MODEL_KEYS: f64 = 21.0;
-const MODEL_BYTES: f64 = 2_437.0;
+/// Storage goals per order: keys, and bytes of keys and JSON.
+const GOAL_KEYS: f64 = 21.0;
+const GOAL_BYTES: f64 = 2_437.0;
 
-const HEAD: &str = "\
-# Footprint
-
-What the database takes for orders: each with a customer of its own (215 bytes of JSON), three
-lines, a derived subtotal over the lines, and a total that is stored for every order
-(`node/bench/src/workload.js`). Seeded through the evaluator and the store that serve, in one
-process, with a receipt for each mutation; no network, no replication. Generated from the runs beside
-this page; `flower bench footprint --orders N --output json` makes one.
-";
+const HEAD: &str = "# Footprint\n\n\
+     This benchmark measures the disk space, memory and time used per order. Each order has its \
+     own customer (215 bytes of JSON), three lines, a derived subtotal and a materialized total \
+     (`node/bench/src/workload.js`). Data is loaded through the production evaluator and store \
+     in one process, with a receipt per mutation and without networking or replication.\n\n\
+     The page is generated from the JSON files in this directory. To record a run, use `flower \
+     bench footprint --orders N --output json`.\n";
 
 /// A table: heading row, then rows.
 fn table(out: &mut String, head: &[String], rows: &[Vec<String>]) {
@@ -109,24 +107,36 @@ fn machine(out: &mut String, runs: &[Run]) {
         }
     }
     out.push_str(
-        "\nOne run a size. Keys, bytes and work are the same in every run; times are of this machine. \
-         Times of reads and mutations are the thread's processor time, the kernel's work for it \
-         included, because other programs ran beside it; those of starts and of the log are by the \
-         clock.\n",
+        "\n\
+         Each size was run once. Key, byte and operation counts are deterministic; times depend \
+         on the machine. Reads and mutations are measured in thread CPU time (user and system), \
+         because the machine was shared. Startup and log times are wall-clock times.\n",
     );
+}
+
+/// The display name of a key class.
+fn label(class: &str) -> &str {
+    match class {
+        "application and marks" => "application and metadata",
+        "cells beside no row" => "cells not attached to a row",
+        "reader records" => "reverse dependencies",
+        other => other,
+    }
 }
 
 fn stored(out: &mut String, runs: &[Run]) {
     out.push_str(
-        "\n## Stored\n\nBytes of keys and values an order, and keys an order, by class. Values are \
-         counted without the eight bytes of the version before each.\n\n",
+        "\n\
+         ## Storage\n\n\
+         Key and value bytes per order, with keys per order in parentheses. Values exclude their \
+         eight-byte version prefix.\n\n",
     );
     let Some(last) = runs.last() else { return };
     let mut rows: Vec<Vec<String>> = last
         .sizes
         .iter()
         .map(|c| {
-            row(&*c.class, runs, |run| match class(run, &c.class) {
+            row(label(&c.class), runs, |run| match class(run, &c.class) {
                 None => "-".into(),
                 Some(class) => {
                     let count = run.orders as f64;
@@ -136,24 +146,26 @@ fn stored(out: &mut String, runs: &[Run]) {
             })
         })
         .collect();
-    rows.push(row("**all of an order**", runs, |run| {
+    rows.push(row("**total per order**", runs, |run| {
         format!("**{:.0} ({:.2})**", bytes(run), keys(run))
     }));
     rows.push(row("`state.redb` after seeding", runs, |run| {
         each(run, run.file_bytes as i64)
     }));
-    table(out, &head("bytes (keys) an order", runs), &rows);
+    table(out, &head("bytes (keys) per order", runs), &rows);
     out.push_str(
-        "\nA cell holds its root mark, height and dependencies itself, where the model had a key for \
-         each: hence fewer keys. The file holds pages that are not full, and pages of earlier \
-         versions that are used again.\n",
+        "\n\
+         A cell stores its root flag, height and dependencies under one key. The file is larger \
+         than the data because it contains partly filled pages and free pages awaiting reuse.\n",
     );
 }
 
 fn heap(out: &mut String, runs: &[Run]) {
     out.push_str(
-        "\n## Heap\n\nLive bytes, counted by an allocator that only the benchmark has; page cache limited \
-         to 8 MiB and value cache to 4 MiB, so that the data fills both at every size.\n\n",
+        "\n\
+         ## Heap\n\n\
+         Live bytes, measured with a counting allocator. The page cache is limited to 8 MiB and \
+         the value cache to 4 MiB, so the data fills both at every size.\n\n",
     );
     let rows = [
         row("both files open", runs, |r| {
@@ -162,33 +174,36 @@ fn heap(out: &mut String, runs: &[Run]) {
         row("application loaded", runs, |r| {
             grouped(r.heap.application.max(0) as u64)
         }),
-        row("every record read: page cache", runs, |r| {
+        row("page cache after a full scan", runs, |r| {
             grouped(r.heap.page_cache)
         }),
-        row("every record read: value cache", runs, |r| {
+        row("value cache after a full scan", runs, |r| {
             grouped(r.heap.value_cache)
         }),
-        row("**all but the two caches**", runs, |r| {
+        row("**total excluding caches**", runs, |r| {
             format!("**{}**", grouped(r.heap.rest.max(0) as u64))
         }),
-        row("a map of all keys and values, an order", runs, |r| {
+        row("for comparison: an in-memory map, per order", runs, |r| {
             each(r, r.heap.map)
         }),
     ];
     table(out, &head("bytes", runs), &rows);
     out.push_str(
-        "\nThe last but one is what was counted live less what the caches say they hold; the value cache \
-         estimates what an entry takes, so that it may differ by a megabyte either way.\n",
+        "\n\
+         The total is the live heap minus the sizes that the caches report. The value cache \
+         estimates its size, so the total is accurate to about one megabyte.\n",
     );
 }
 
 fn starts(out: &mut String, runs: &[Run]) {
     out.push_str(
-        "\n## Starts\n\nMilliseconds, of the start with the median first mutation among five. Cold: the \
-         system's file cache was emptied of both files. The application is loaded once a start and \
-         worker, whatever the data. As in a node, the empty entry of a leader's term is applied before the \
-         first mutation. The first mutation is processor time as below, the rest by the \
-         clock.\n\n",
+        "\n\
+         ## Startup\n\n\
+         Milliseconds for one of five starts, the one with the median first mutation. Before a \
+         cold start, both files are evicted from the operating system's cache. Each worker loads \
+         the application once, regardless of data size. As on a node, a new leader's empty entry \
+         is applied before the first mutation. The first mutation is CPU time; the other rows \
+         are wall-clock time.\n\n",
     );
     let mut rows = Vec::new();
     for kind in ["cold", "warm"] {
@@ -214,9 +229,11 @@ fn starts(out: &mut String, runs: &[Run]) {
 
 fn reads(out: &mut String, runs: &[Run]) {
     out.push_str(
-        "\n## Point reads\n\nNanoseconds of one of 200,000 reads of up to as many different rows and cells, \
-         drawn evenly, after one pass that is not measured. The file is in the system's cache. `redb \
-         alone` is the store's view with its value cache off.\n\n",
+        "\n\
+         ## Point reads\n\n\
+         Nanoseconds per read, over 200,000 uniformly random reads of rows and cells after a \
+         warm-up pass. The file is in the operating system's cache. `redb alone` means that the \
+         value cache is disabled.\n\n",
     );
     let Some(last) = runs.last() else { return };
     let rows: Vec<Vec<String>> = last
@@ -239,9 +256,11 @@ fn mutation<'a>(run: &'a Run, name: &str, mib: u64) -> Option<&'a Mutation> {
 
 fn mutations(out: &mut String, runs: &[Run]) {
     out.push_str(
-        "\n## Mutations of one order\n\nMicroseconds to evaluate and apply one, p50 and p99 of 400, spread over \
-         all orders. Making its log entry durable comes on top, shared by all that wait: it depends \
-         on the disk alone.\n\n",
+        "\n\
+         ## Single-order mutations\n\n\
+         Microseconds to evaluate and apply a mutation: p50 and p99 of 400 mutations spread over \
+         all orders. This excludes the log fsync, which depends on the disk and is shared by a \
+         whole batch.\n\n",
     );
     let Some(last) = runs.last() else { return };
     let mut rows: Vec<Vec<String>> = last
@@ -260,12 +279,12 @@ fn mutations(out: &mut String, runs: &[Run]) {
         })
         .collect();
     rows.push(row(
-        "500 creates in one, ms: first and last eighth of the seeding",
+        "batch of 500 creates, ms: first / last eighth of the load",
         runs,
         |r| format!("{:.0} / {:.0}", r.seeding_ms.0, r.seeding_ms.1),
     ));
     table(out, &head("µs, p50 / p99", runs), &rows);
-    out.push_str("\nWhat one does, whatever the machine (means of 50):\n\n");
+    out.push_str("\nOperations per mutation, independent of the machine (mean of 50):\n\n");
     let rows: Vec<Vec<String>> = last
         .work
         .iter()
@@ -305,7 +324,7 @@ fn goals(out: &mut String, runs: &[Run]) {
         return;
     };
     let span = format!(
-        "{} against {} orders",
+        "comparing {} with {} orders",
         grouped(last.orders),
         grouped(first.orders)
     );
@@ -321,9 +340,8 @@ fn goals(out: &mut String, runs: &[Run]) {
             grouped(BESIDE)
         );
         let found = format!(
-            "{ratio:.2} ({:.0} against {:.0} µs to evaluate it with all that it changes, as the \
-             model's figures are; {:.2} with what it writes applied to the file, whose tree is a \
-             level deeper)",
+            "{ratio:.2} (evaluation takes {:.0} versus {:.0} µs, including derived values; the \
+             ratio is {:.2} including the write to the B-tree, which is one level deeper)",
             m.evaluate_p50,
             before.evaluate_p50,
             m.p50 / before.p50
@@ -338,25 +356,25 @@ fn goals(out: &mut String, runs: &[Run]) {
         goal(
             out,
             ratio <= 3.0,
-            "The first mutation after a restart costs at most 3 times a steady one",
+            "The first mutation after a restart costs at most 3 times as much as in steady state",
             &format!(
-                "{ratio:.1} (update after one query, warm, {} orders; {:.1} when the system's file \
-                 cache is empty too)",
+                "{ratio:.1} (an update after one query, warm start, {} orders; {:.1} after a \
+                 cold start)",
                 grouped(last.orders),
                 times(cold)
             ),
-            " redb's page cache is empty after a start: its pages are read from the file first. \
-             Nothing is derived, walked or checked.",
+            " redb's page cache is empty at startup, so pages are first read from the file. \
+             Nothing is recomputed, scanned or verified.",
         );
     }
     heap_goal(out, first, last, &span);
     let (keys, bytes) = (keys(last), bytes(last));
     goal(
         out,
-        keys <= MODEL_KEYS * 1.05 && bytes <= MODEL_BYTES * 1.05,
-        "At most 21 keys and 2.4 KB of keys and values an order, within 5 %",
+        keys <= GOAL_KEYS * 1.05 && bytes <= GOAL_BYTES * 1.05,
+        "At most 21 keys and 2.4 KB of keys and values per order, within 5%",
         &format!("{keys:.2} keys, {bytes:.0} bytes"),
-        " Reader records name target and reader in full.",
+        " Reader records store the full keys of the target and the reader.",
     );
 }
 
@@ -368,14 +386,14 @@ fn heap_goal(out: &mut String, first: &Run, last: &Run, span: &str) {
     let opened = (beyond(last) - beyond(first)) as f64 / more;
     let rest = (last.heap.rest - first.heap.rest) as f64 / more;
     let found = format!(
-        "{opened:.2} bytes a row more once both files are open, {rest:.2} once every record was \
-         read, {span}. What there is grows with the file and not with rows: redb's map of free pages \
-         has about two bits for each page of 4 KiB"
+        "{opened:.2} extra bytes per row after opening both files and {rest:.2} after a full \
+         scan, {span}. The remainder grows with file size: redb's free-page map uses about two \
+         bits per 4 KiB page"
     );
     goal(
         out,
         opened < 0.5 && rest < 0.5,
-        "No heap for each row beyond the caches (0 bytes a row, rounded)",
+        "No per-row heap outside the caches (0 bytes per row, rounded)",
         &found,
         "",
     );

@@ -79,7 +79,7 @@ pub fn receipt(ended: &Ended) -> Outcome {
 
 /// A refusal for good is none that these clients ask for.
 pub fn refused(problem: &Problem) -> Option<Outcome> {
-    let told = || Outcome::Forked(format!("refused for good: {problem}"));
+    let told = || Outcome::Forked(format!("permanently rejected: {problem}"));
     (!problem.retryable && problem.status < 500).then(told)
 }
 
@@ -96,7 +96,7 @@ fn part<T: DeserializeOwned>(value: &Value) -> Option<T> {
 
 fn unreadable(value: &Value) -> Outcome {
     let shown: String = value.to_string().chars().take(SHOWN).collect();
-    Outcome::Forked(format!("unreadable answer: {shown}"))
+    Outcome::Forked(format!("invalid response: {shown}"))
 }
 
 #[cfg(test)]

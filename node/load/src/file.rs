@@ -47,7 +47,7 @@ pub fn read(file: &Path) -> Result<(Vec<Op>, Vec<u64>)> {
     }
     let traces = end.with_context(|| {
         format!(
-            "{} has no last line: the run that wrote it could not read what is stored",
+            "{} has no final record: the run that wrote it could not read the final state",
             file.display()
         )
     })?;
@@ -89,6 +89,6 @@ mod tests {
         assert_eq!(read(&file).unwrap(), (ops.to_vec(), vec![1]));
         write(&file, &ops, None).unwrap();
         let why = read(&file).unwrap_err().to_string();
-        assert!(why.contains("no last line"), "{why}");
+        assert!(why.contains("no final record"), "{why}");
     }
 }

@@ -87,7 +87,7 @@ fn behind(current: &[Current], last: &Current) -> Option<String> {
     let behind = current.iter().find(|told| *told != last)?;
     let (told, stored) = (short(behind), short(last));
     Some(format!(
-        "a watcher was told {told} last, and what is stored is {stored}"
+        "a watcher last received {told}, but the stored value is {stored}"
     ))
 }
 

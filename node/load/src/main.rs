@@ -43,26 +43,24 @@ const FIRST_TRIES: u32 = 20;
 /// Appends end here: every reading of all lists is as long as the lists are.
 const APPEND_UNTIL: u64 = 600;
 
-const MORE: &str = "\
-To try it on this computer:
-  flower-load app > load.js
-  flower dev load.js            (in another terminal)
-  flower-load run
+const MORE: &str = "Local example:\n  \
+     flower-load app > load.js\n  \
+     flower dev load.js            (in another terminal)\n  \
+     flower-load run\n\n\
+     Exit codes:\n  \
+     0  all consistency checks passed\n  \
+     1  a consistency check failed; the output has the details\n  \
+     2  invalid command line, or no history to check";
 
-Exit codes:
-  0  no promise was broken
-  1  a promise was broken: what was printed says which
-  2  the command line was not understood, or there was nothing to judge";
-
-/// Loads a Flower cluster and judges what its clients were told.
+/// Generate load on a Flower cluster and check the responses for consistency.
 ///
-/// The clients call one application, that `flower-load app` prints: deploy it first, to a
-/// database without rows. Nothing acknowledged may be lost, nothing may happen twice, and every
-/// read must be what its class says, whatever is done to the nodes meanwhile.
+/// First deploy the application printed by `flower-load app` to an empty database. The checks
+/// verify that no acknowledged write is lost, no write is applied twice, and every read satisfies
+/// its read class, even while nodes fail.
 #[derive(Debug, Parser)]
 #[command(name = "flower-load", version, after_help = MORE, max_term_width = 100)]
 struct Cli {
-    /// How results are printed.
+    /// Output format.
     #[arg(long, global = true, value_enum, default_value = "text")]
     output: Output,
     #[command(subcommand)]
@@ -71,21 +69,21 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Runs clients for a while, then judges their history.
+    /// Run clients, then check their history.
     Run(RunArgs),
-    /// Judges a history that was written before.
+    /// Check a saved history.
     Check {
-        /// JSON lines, as `run --history` writes them.
+        /// A JSON Lines file written by `run --history`.
         history: PathBuf,
     },
-    /// Prints the application that the clients call.
+    /// Print the application that the clients call.
     App,
 }
 
-/// How results are printed.
+/// Output format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Output {
-    /// For people.
+    /// Human-readable text.
     Text,
     /// One JSON document, for scripts.
     Json,
@@ -93,7 +91,7 @@ enum Output {
 
 #[derive(Debug, Args)]
 struct RunArgs {
-    /// A client API; several times for several nodes.
+    /// Client API URL; repeat for several nodes.
     #[arg(
         long,
         env = "FLOWER_URL",
@@ -102,7 +100,7 @@ struct RunArgs {
         default_value = "http://127.0.0.1:7700"
     )]
     url: Vec<String>,
-    /// Token for it.
+    /// Client API token.
     #[arg(
         long,
         env = "FLOWER_TOKEN",
@@ -110,25 +108,25 @@ struct RunArgs {
         value_name = "TOKEN"
     )]
     token: Option<String>,
-    /// Clients that call side by side.
+    /// Number of concurrent clients.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=256))]
     clients: u32,
-    /// Clients that watch.
+    /// Number of clients that watch queries.
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u32).range(0..=64))]
     watchers: u32,
-    /// How long they call; Ctrl-C ends it sooner, and what was told until then is judged.
+    /// Duration of the run; Ctrl-C stops early and checks the history so far.
     #[arg(long, default_value_t = 30, value_name = "SECONDS")]
     seconds: u64,
-    /// Longest pause of a client between two calls.
+    /// Maximum pause between a client's calls.
     #[arg(long, default_value_t = 10, value_name = "MILLISECONDS")]
     think: u64,
-    /// Percent of the calls that write.
+    /// Percentage of calls that are writes.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(0..=100))]
     writes: u32,
-    /// What the clients draw from: with the same seed they ask for the same. Drawn when not given.
+    /// Seed for the sequence of requests; random by default.
     #[arg(long)]
     seed: Option<u64>,
-    /// Where the history is written, as JSON lines.
+    /// Save the history to this file as JSON Lines.
     #[arg(long, value_name = "FILE")]
     history: Option<PathBuf>,
     /// The same as `--output json`.
@@ -147,19 +145,21 @@ fn main() -> ExitCode {
             let wrong = judge(&ops, &traces);
             match (output, &wrong) {
                 (Output::Json, _) => println!("{}", json!({ "calls": ops.len(), "wrong": wrong })),
-                (Output::Text, None) => println!("{} calls, no promise was broken", ops.len()),
+                (Output::Text, None) => {
+                    println!("{} calls, all consistency checks passed", ops.len())
+                }
                 (Output::Text, Some(_)) => {}
             }
             wrong
         }),
         Command::Run(args) => tokio::runtime::Runtime::new()
-            .context("the runtime cannot start")
+            .context("cannot start the async runtime")
             .and_then(|runtime| runtime.block_on(run(&args, output))),
     };
     match done {
         Ok(None) => ExitCode::SUCCESS,
         Ok(Some(wrong)) => {
-            eprintln!("flower-load: a promise was broken: {wrong}");
+            eprintln!("flower-load: consistency violation: {wrong}");
             ExitCode::FAILURE
         }
         Err(error) => {
@@ -181,7 +181,7 @@ async fn run(args: &RunArgs, output: Output) -> Result<Option<String>> {
     let seed = args.seed.unwrap_or_else(|| rand::rng().next_u64());
     let clients = clients(args);
     let opened = timeout(DRAIN, clients.clone().open(&target)).await;
-    opened.context("no write was taken within a minute")?;
+    opened.context("no write was accepted within a minute")?;
     let watched = Watched::default();
     let mut watchers = JoinSet::new();
     for number in 0..args.watchers {
@@ -204,7 +204,7 @@ async fn run(args: &RunArgs, output: Output) -> Result<Option<String>> {
         file::write(file, &ops, traces)?;
     }
     let (settled, traces) = stored
-        .context("what is stored cannot be read: the nodes do not answer, so nothing is judged")?;
+        .context("cannot check the history: no node responded to the read of the final state")?;
     let wrong = judge(&ops, &traces)
         .or_else(|| watched.wrong())
         .or_else(|| settled.err());
@@ -255,7 +255,7 @@ async fn call(args: &RunArgs, seed: u64, clients: &Clients, target: &Real) -> Re
     }
     tokio::select! {
         () = show(args.seconds, &clients.history) => {}
-        stopped = tokio::signal::ctrl_c() => stopped.context("Ctrl-C cannot be waited for")?,
+        stopped = tokio::signal::ctrl_c() => stopped.context("cannot install the Ctrl-C handler")?,
     }
     clients.stop.store(true, Ordering::Relaxed);
     // Whoever does not want to wait for the verdict says so once more.
@@ -304,15 +304,17 @@ async fn is_empty(target: &Real, host: &str) -> Result<()> {
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
             Ended::Problem(problem) => {
-                bail!("{problem}; the clients need the application that `flower-load app` prints")
+                bail!("{problem}; deploy the application printed by `flower-load app`")
             }
-            Ended::None(_) => bail!("{host} does not answer; is a node there? --url says where"),
+            Ended::None(_) => {
+                bail!("{host} is unreachable; check --url and that the node is running")
+            }
         }
     };
     ensure!(
         value.as_array().is_some_and(Vec::is_empty),
-        "the database has rows of an earlier run, and the clients need one without: start `flower \
-         dev` anew, or take a new cluster"
+        "the database contains rows from an earlier run; restart `flower dev` or use a new \
+         cluster"
     );
     Ok(())
 }

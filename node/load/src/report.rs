@@ -65,13 +65,13 @@ impl Display for Summary {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{:<20}{:>10}{:>10}{:>8}{:>10}{:>10}{:>10}{:>10}",
-            "", "answered", "a second", "failed", "p50 ms", "p99 ms", "p99.9 ms", "longest"
+            "{:<20}{:>10}{:>12}{:>8}{:>10}{:>10}{:>10}{:>10}",
+            "", "completed", "per second", "failed", "p50 ms", "p99 ms", "p99.9 ms", "max ms"
         )?;
         for one in &self.kinds {
             writeln!(
                 f,
-                "{:<20}{:>10}{:>10.1}{:>8}{:>10.1}{:>10.1}{:>10.1}{:>10.1}",
+                "{:<20}{:>10}{:>12.1}{:>8}{:>10.1}{:>10.1}{:>10.1}{:>10.1}",
                 one.kind,
                 one.answered,
                 one.per_second,
@@ -84,8 +84,10 @@ impl Display for Summary {
         }
         writeln!(
             f,
-            "\n{} calls in {:.0} s: {} writes acknowledged ({} tries, {} answered from receipts), \
-             {} of unknown outcome, {} calls unanswered; {} steps of watches; seed {}",
+            "\n\
+             {} calls in {:.0} s: {} writes acknowledged ({} attempts, {} replayed from \
+             receipts), {} with unknown outcome, {} calls without a response; {} watch updates; \
+             seed {}",
             self.calls,
             self.seconds,
             self.acknowledged,
@@ -97,9 +99,9 @@ impl Display for Summary {
             self.seed
         )?;
         match self.wrong {
-            None => f.write_str("nothing lost, nothing twice, every read as its class says"),
+            None => f.write_str("all consistency checks passed"),
             // What, is said last, as every failure is.
-            Some(_) => f.write_str("a promise was broken"),
+            Some(_) => f.write_str("consistency violation"),
         }
     }
 }
@@ -120,9 +122,9 @@ mod tests {
         ]);
         assert_eq!((summary.calls, summary.acknowledged), (3, 1));
         assert_eq!((summary.unknown, summary.unanswered), (1, 1));
-        assert!(summary.to_string().contains("nothing lost"));
+        assert!(summary.to_string().contains("checks passed"));
         summary.wrong = Some("acknowledged and lost: serials 1".into());
         let told = summary.to_string();
-        assert!(told.contains("was broken") && !told.contains("nothing lost"));
+        assert!(told.contains("consistency violation") && !told.contains("checks passed"));
     }
 }

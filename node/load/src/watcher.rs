@@ -149,7 +149,7 @@ impl<T: Target> Watcher<T> {
                 }
                 frame::STEP => {
                     let step: Step = read(&event)?;
-                    self.follows("a step begins", at, step.from)?;
+                    self.follows("an update begins", at, step.from)?;
                     at = self.told(at, step.to, step.changes)?;
                     self.steps += 1;
                     if self.steps.is_multiple_of(CHANGE_EVERY) && !self.again(&id).await {
@@ -244,7 +244,7 @@ impl<T: Target> Watcher<T> {
             return Ok(());
         }
         Err(format!(
-            "{what} at revision {from} at {}, and the watcher is at {at}",
+            "{what} at revision {from} at {}, but the watcher is at {at}",
             self.at
         ))
     }
@@ -311,5 +311,5 @@ impl<T: Target> Watcher<T> {
 
 fn read<T: DeserializeOwned>(event: &Event) -> Result<T, String> {
     let told = serde_json::from_str(&event.data);
-    told.map_err(|error| format!("the frame {} is none: {error}", event.name))
+    told.map_err(|error| format!("invalid frame {}: {error}", event.name))
 }

@@ -6,6 +6,7 @@ use std::{
     fmt::Write as _,
 };
 
+use flower_store::sabotage::Break;
 use serde::{Deserialize, Serialize};
 
 use crate::{campaign::Verdict, seeds::MUST_REACH};
@@ -137,6 +138,41 @@ fn grouped(number: u64) -> String {
     out
 }
 
+/// The display name of a counter in `Total::reached`.
+fn label(state: &str) -> &str {
+    match state {
+        "ended by a bad disk" => "exit after a disk error",
+        "ended by a full disk" => "exit on a full disk",
+        "image lost its receiver" => "snapshot receiver lost",
+        "image lost its sender" => "snapshot sender lost",
+        "image received" => "snapshot received",
+        "quorum lost and back" => "quorum lost and regained",
+        "volume rotten" => "volume corrupted",
+        "volume without room" => "volume full",
+        "watch told" => "watch update sent",
+        other => other,
+    }
+}
+
+fn description(bug: Break) -> &'static str {
+    match bug {
+        Break::LeaderRestore => "A restarted leader resumes its old term",
+        Break::NoFlush => "Log flushes are not durable",
+        Break::VoteAfterLog => "A vote is sent before it is durable",
+        Break::FenceBeforeCommit => "A fresh read skips the quorum check",
+        Break::PurgePastCheckpoint => "The log is purged beyond the checkpoint",
+        Break::CheckpointAheadOfLog => "A checkpoint does not wait for the log flush",
+        Break::ReceiptOutsidePatch => "A receipt is not written atomically with its mutation",
+        Break::MemberIdReused => "An empty volume reuses the previous member id",
+        Break::WrongMemberAccepted => "A peer request addressed to another member is accepted",
+        Break::StaleAdminCall => "An admin request for an old configuration is accepted",
+        Break::CertificateForgetsRange => "Conflict detection ignores range reads",
+        Break::ReaderRecordNotWritten => "A cell's reverse dependencies are not written",
+        Break::WatchSkips => "Watches miss some writes",
+        Break::WipedNodeVotes => "A wiped node votes as the member it replaced",
+    }
+}
+
 /// The generated part of the page.
 pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
     let mut out = String::new();
@@ -147,8 +183,8 @@ pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
     };
     let _ = writeln!(
         out,
-        "`flower-sim --seed {} --seeds {}` at commit {}: {} worlds, {:.1} hours of their time, {} calls, \
-         {} writes acknowledged, {} of unknown outcome, {} reads; {failed}.\n",
+        "`flower-sim --seed {} --seeds {}` at commit {}: {} runs, {:.1} simulated hours, {} \
+         calls, {} writes acknowledged, {} with unknown outcome, {} reads; {failed}.\n",
         total.first_seed,
         total.worlds,
         total.commit,
@@ -159,27 +195,32 @@ pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
         count(total.unknown),
         count(total.read),
     );
-    out.push_str("| state reached | times |\n| --- | ---: |\n");
+    out.push_str("| Event | Count |\n| --- | ---: |\n");
     for (state, times) in &total.reached {
-        let _ = writeln!(out, "| {state} | {} |", grouped(*times));
+        let _ = writeln!(out, "| {} | {} |", label(state), grouped(*times));
     }
     let _ = writeln!(
         out,
-        "\n`flower-sim --breaks --seeds {}` at commit {}: each break, the first seed that notices it (of a \
-         campaign, or of a world made for it), and what it says.\n",
+        "\n\
+         `flower-sim --breaks --seeds {}` at commit {} injects one bug at a time and reports the \
+         first seed that detects it. The checkers' output is in \
+         [breaks.json](reliability/breaks.json).\n",
         breaks.seeds, breaks.commit
     );
-    out.push_str("| broken on purpose | noticed by | good without it | it says |\n| --- | --- | --- | --- |\n");
+    out.push_str(
+        "| Injected bug | Detected by | Passes without the bug | Description |\n\
+         | --- | --- | --- | --- |\n",
+    );
     for one in &breaks.breaks {
         let by = match (one.seed, one.directed) {
-            (None, _) => "**nobody**".to_owned(),
-            (Some(seed), true) => format!("its own world, seed {seed}"),
+            (None, _) => "**not detected**".to_owned(),
+            (Some(seed), true) => format!("dedicated scenario, seed {seed}"),
             (Some(seed), false) => format!("seed {seed}"),
         };
         let good = if one.good_without { "yes" } else { "**no**" };
-        let said: String = one.said.chars().take(160).collect();
-        let said = said.replace('|', "/").replace('\n', " ");
-        let _ = writeln!(out, "| `{}` | {by} | {good} | {said} |", one.name);
+        let bug = Break::ALL.into_iter().find(|bug| bug.name() == one.name);
+        let text = bug.map_or("", description);
+        let _ = writeln!(out, "| `{}` | {by} | {good} | {text} |", one.name);
     }
     let hit = |(doing, times): (&String, &u64)| match &**doing {
         "Nothing" => format!("{} between two operations", grouped(*times)),
@@ -188,8 +229,10 @@ pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
     let by: Vec<String> = cuts.by.iter().map(hit).collect();
     let _ = writeln!(
         out,
-        "\n`FLOWER_POWER_CUTS={} cargo test --workspace --test power_cut -- --nocapture` at commit {}: {} power \
-         cuts of the two files together ({}); {} lost, {} inconsistent, {} not opened.",
+        "\n\
+         `FLOWER_POWER_CUTS={} cargo test --workspace --test power_cut -- --nocapture` at commit \
+         {}: {} power cuts affecting both files ({}); {} lost data, {} left an inconsistent \
+         state, {} failed to reopen.",
         cuts.cuts,
         cuts.commit,
         grouped(cuts.cuts),

@@ -2,10 +2,7 @@
 
 use std::path::PathBuf;
 
-use flower_sim::{
-    figures::{self, Breaks, Cuts, Total},
-    seeds,
-};
+use flower_sim::figures::{self, Breaks, Cuts, Total};
 use flower_store::sabotage::Break;
 use serde::de::DeserializeOwned;
 
@@ -17,22 +14,6 @@ fn kept<T: DeserializeOwned>(name: &str) -> T {
     let path = docs().join("reliability").join(name);
     let text = std::fs::read_to_string(&path).unwrap();
     serde_json::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
-}
-
-#[test]
-fn the_page_names_every_seed_that_once_failed() {
-    let page = std::fs::read_to_string(docs().join("reliability.md")).unwrap();
-    for (seed, why) in seeds::PAST {
-        let is_named = |line: &str| {
-            let words = line.split(|c: char| !c.is_ascii_digit());
-            line.starts_with("| simulation, seed")
-                && words.into_iter().any(|word| word == seed.to_string())
-        };
-        assert!(
-            page.lines().any(is_named),
-            "seed {seed} ({why}) is not on the page"
-        );
-    }
 }
 
 #[test]

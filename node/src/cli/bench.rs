@@ -11,7 +11,7 @@ const PROGRAM: &str = "flower-bench";
 
 #[derive(Debug, Args)]
 pub(super) struct BenchArgs {
-    /// What to measure and how, as in `footprint --orders 10000`; `help` lists it.
+    /// Benchmark and options, such as `footprint --orders 10000`; use `help` for a list.
     #[arg(
         trailing_var_arg = true,
         allow_hyphen_values = true,
@@ -24,12 +24,12 @@ pub(super) struct BenchArgs {
 /// Becomes the other program; returns only when that cannot be.
 pub(super) fn bench(args: BenchArgs, output: Output) -> Result<(), Failure> {
     let beside = std::env::current_exe().map(|own| own.with_file_name(PROGRAM));
-    let program = beside.map_err(|e| Failure::here(format!("its own file is not known: {e}")))?;
+    let program =
+        beside.map_err(|e| Failure::here(format!("cannot locate the flower executable: {e}")))?;
     if !program.exists() {
         return Err(Failure::here(format!(
-            "{} is not there: it counts memory in a way of its own and is not shipped. In a copy of \
-             the sources: cargo build --release --workspace --bin flower --bin {PROGRAM}, then \
-             target/release/flower bench",
+            "{} not found; it is not part of a release. In a source checkout, run: cargo build \
+             --release --bin flower --bin {PROGRAM}, then target/release/flower bench",
             program.display()
         )));
     }
@@ -44,5 +44,5 @@ pub(super) fn bench(args: BenchArgs, output: Output) -> Result<(), Failure> {
     }
     let error = command.exec();
     let program = program.display();
-    Err(Failure::here(format!("{program} cannot be run: {error}")))
+    Err(Failure::here(format!("cannot run {program}: {error}")))
 }

@@ -23,13 +23,13 @@ const REACH: Duration = Duration::from_secs(5);
 pub(super) struct CallArgs {
     /// Name of the mutation.
     name: String,
-    /// Its arguments, JSON.
+    /// Arguments, as JSON.
     #[arg(default_value = "{}")]
     args: String,
-    /// Idempotency key; a new UUIDv7 when not given.
+    /// Idempotency key; a new UUIDv7 by default.
     #[arg(long)]
     key: Option<String>,
-    /// Give up after so many seconds.
+    /// Timeout in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u64,
     #[command(flatten)]
@@ -40,13 +40,13 @@ pub(super) struct CallArgs {
 pub(super) struct QueryArgs {
     /// Name of the query.
     name: String,
-    /// Its arguments, JSON.
+    /// Arguments, as JSON.
     #[arg(default_value = "{}")]
     args: String,
-    /// How fresh the answer must be: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'.
+    /// Read class: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'.
     #[arg(long, value_name = "CLASS", default_value = "fresh")]
     read: ReadClass,
-    /// Give up after so many seconds.
+    /// Timeout in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     timeout: u64,
     #[command(flatten)]
@@ -87,7 +87,7 @@ fn judge(attempt: &Result<Answer, NoAnswer>) -> Verdict {
         Ok(problem) if problem.retryable => Verdict::Again(Box::new(problem)),
         Ok(problem) => Verdict::Final(Box::new(problem)),
         Err(_) => Verdict::Unknown(format!(
-            "HTTP status {} without a problem of Flower",
+            "HTTP status {} without a Flower error body; check the URL and any proxy",
             answer.status
         )),
     }
@@ -155,7 +155,7 @@ pub(super) fn check_json(args: &str) -> Result<(), Failure> {
     let parsed = serde_json::from_str::<serde::de::IgnoredAny>(args);
     parsed
         .map(drop)
-        .map_err(|e| Failure::here(format!("the arguments are no JSON: {e}")))
+        .map_err(|e| Failure::here(format!("the arguments are not valid JSON: {e}")))
 }
 
 /// A function's name as a part of a path.
@@ -180,15 +180,10 @@ pub(super) async fn call(args: CallArgs, output: Output) -> Result<(), Failure> 
     let headers = [(header::IDEMPOTENCY_KEY, key.clone())];
     let limit = Duration::from_secs(args.timeout);
     let sending = persist(&api, &path, &headers, Some(&key), &args.args, limit);
-    let answer = showing(
-        &format!("calling {} under the key {key}", args.name),
-        sending,
-    )
-    .await?;
+    let answer = showing(&format!("calling {} with key {key}", args.name), sending).await?;
     if !is_kept(&answer) {
         print::complain(format_args!(
-            "{} has happened, and its result is not known any more: it was too large to be kept \
-             for a retry",
+            "{} was applied, but its result was too large to store for a retry",
             args.name
         ));
     }
@@ -217,7 +212,7 @@ pub(super) async fn query(args: QueryArgs, output: Output) -> Result<(), Failure
     let headers = [(header::READ, args.read.to_string())];
     let limit = Duration::from_secs(args.timeout);
     let sending = persist(&api, &path, &headers, None, &args.args, limit);
-    let answer = showing(&format!("asking {}", args.name), sending).await?;
+    let answer = showing(&format!("querying {}", args.name), sending).await?;
     match output {
         Output::Text => print::json(&result(&answer)?),
         Output::Json => print::json(&json!({
@@ -239,7 +234,8 @@ fn result(answer: &Answer) -> Result<Value, Failure> {
     } else {
         &answer.body
     };
-    serde_json::from_slice(body).map_err(|e| Failure::here(format!("the answer is no JSON: {e}")))
+    serde_json::from_slice(body)
+        .map_err(|e| Failure::here(format!("the response is not valid JSON: {e}")))
 }
 
 fn number(answer: &Answer, name: &str) -> Option<u64> {

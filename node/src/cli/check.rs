@@ -17,10 +17,10 @@ use crate::config::CallLimits;
 
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
-    /// The application: one JavaScript module; - for standard input.
+    /// The application, a single JavaScript module; - for standard input.
     app: PathBuf,
-    /// Compares it with what is deployed, and exits with 3 when the difference loses data;
-    /// without it, nobody is asked.
+    /// Compare with the deployed application and exit with 3 if a change can lose data. Without
+    /// this flag, no node is contacted.
     #[arg(long)]
     deployed: bool,
     #[command(flatten)]
@@ -96,8 +96,8 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
         (_, _, Output::Json) => Err(Failure::told()),
         (0, Some(wrong), Output::Text) => Err(Failure::here(wrong)),
         (many, _, Output::Text) => Err(Failure::refused(format!(
-            "{many} of these changes may lose data: the deployment is refused while there are \
-             rows that do not fit"
+            "{many} of these changes may lose data: the deployment will be rejected if existing \
+             rows do not match the new schema"
         ))),
     }
 }
@@ -106,8 +106,8 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
 fn wrong(found: &Found) -> Option<&'static str> {
     match (&found.misuses[..], &found.missing[..]) {
         ([], []) => None,
-        ([], _) => Some("functions read tables or indexes that there are not"),
-        _ => Some("derived values would have errors instead of values"),
+        ([], _) => Some("functions read undeclared tables or indexes"),
+        _ => Some("derived values use forbidden operations and would fail"),
     }
 }
 
@@ -133,7 +133,7 @@ async fn differences(at: &AdminTarget, manifest: &Manifest) -> Result<Against, F
 fn print(report: &Report) {
     let short: String = report.hash.chars().take(12).collect();
     print::line(format_args!(
-        "{short} loads: {} of {} as text, {} of {} as a heap, {} of {} gas",
+        "{short} loads: source {} of {}, heap {} of {}, gas {} of {}",
         print::bytes(report.bytes as u64),
         print::bytes(report.bytes_limit),
         print::bytes(report.heap_bytes),
@@ -171,7 +171,8 @@ fn print_found(found: &Found) {
     }
     for place in &found.whole_tables {
         print::line(format_args!(
-            "  line {}: {} walks the whole table {}; a range of an index costs what it answers",
+            "  line {}: {} scans the whole table {}; use an index range to read only matching \
+             rows",
             place.line, place.text, place.table
         ));
     }
@@ -183,10 +184,10 @@ fn print_found(found: &Found) {
 fn print_against(against: &Against, checked: &str) {
     match &against.hash {
         None => print::line("nothing is deployed yet"),
-        Some(hash) if hash == checked => print::line("it is deployed already"),
+        Some(hash) if hash == checked => print::line("this bundle is already deployed"),
         Some(hash) => {
             let hash: String = hash.chars().take(12).collect();
-            print::line(format_args!("compared with {hash}, which is deployed:"));
+            print::line(format_args!("compared with the active deployment {hash}:"));
             if against.differences.is_empty() {
                 print::line("  changes code only");
             }

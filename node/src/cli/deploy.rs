@@ -22,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(super) struct DeployArgs {
-    /// The application: one JavaScript module; - for standard input.
+    /// The application, a single JavaScript module; - for standard input.
     app: PathBuf,
     #[command(flatten)]
     at: AdminTarget,
@@ -91,18 +91,18 @@ pub(crate) async fn built(
         };
         answered = Instant::now();
         let Some(found) = found else {
-            return Ok(Err("nothing is deployed any more".to_owned()));
+            return Ok(Err("no deployment is active".to_owned()));
         };
         match (found.build, found.failed_build) {
             (Some(build), _) if build.hash == hash => tell(&build),
             _ if found.hash == hash => return Ok(Ok(())),
             (None, Some(failed)) if failed.hash == hash => {
                 return Ok(Err(format!(
-                    "the build failed, and what ran before still runs: {}",
+                    "the build failed and the previous deployment remains active: {}",
                     failed.why
                 )));
             }
-            _ => return Ok(Err("another deployment took its place".to_owned())),
+            _ => return Ok(Err("superseded by another deployment".to_owned())),
         }
         tokio::time::sleep(LOOK_EVERY).await;
     }
@@ -138,12 +138,12 @@ async fn deploy_at_leader(
 
 pub(super) async fn prepare_stop(at: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = at.client()?;
-    showing("handing leadership over", client.prepare_stop(&at)).await?;
+    showing("transferring leadership", client.prepare_stop(&at)).await?;
     match output {
         Output::Json => print::json(&serde_json::json!({ "safeToStop": true })),
         Output::Text => {
             print::line(format_args!(
-                "{} does not lead and is unready: it may be stopped",
+                "{} is not the leader and is marked not ready; it can be stopped",
                 at.0
             ));
             Ok(())

@@ -11,9 +11,9 @@ use super::{AdminTarget, Failure, Output, call::check_json, print, progress::sho
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Explain {
-    /// A derived value for one key: its value or error, what it read, who reads it.
+    /// Show a derived value for one key: its value or error, dependencies and dependents.
     Cell(CellArgs),
-    /// A query: what it reads and how much of its budgets it uses. It is evaluated for this.
+    /// Run a query and show its reads and its use of each limit.
     Query(QueryArgs),
 }
 
@@ -21,7 +21,7 @@ pub(super) enum Explain {
 pub(super) struct CellArgs {
     /// Name of the derived value.
     name: String,
-    /// Its key, JSON; of a key with one field the value is enough.
+    /// The key, as JSON; for a single-field key, the field's value is enough.
     key: String,
     #[command(flatten)]
     how: How,
@@ -31,7 +31,7 @@ pub(super) struct CellArgs {
 pub(super) struct QueryArgs {
     /// Name of the query.
     name: String,
-    /// Its arguments, JSON.
+    /// Arguments, as JSON.
     #[arg(default_value = "{}")]
     args: String,
     #[command(flatten)]
@@ -40,7 +40,7 @@ pub(super) struct QueryArgs {
 
 #[derive(Debug, Args)]
 struct How {
-    /// How fresh the answer must be: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'.
+    /// Read class: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'.
     #[arg(long, value_name = "CLASS", default_value = "fresh")]
     read: ReadClass,
     #[command(flatten)]
@@ -57,7 +57,7 @@ pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure
                 key: serde_json::from_str(&args.key).unwrap_or_else(|_| args.key.into()),
                 read: Some(args.how.read.to_string()),
             };
-            let found = showing("asking the node", client.explain_cell(&at, &ask)).await?;
+            let found = showing("querying the node", client.explain_cell(&at, &ask)).await?;
             show(&found, cell_text, output)
         }
         Explain::Query(args) => {
@@ -68,7 +68,7 @@ pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure
                 args: serde_json::from_str(&args.args).unwrap_or_default(),
                 read: Some(args.how.read.to_string()),
             };
-            let found = showing("asking the node", client.explain_query(&at, &ask)).await?;
+            let found = showing("querying the node", client.explain_query(&at, &ask)).await?;
             show(&found, query_text, output)
         }
     }
@@ -163,12 +163,12 @@ fn cell_text(found: &CellExplained) -> String {
 
 fn query_text(found: &QueryExplained) -> String {
     let mut text = match (&found.problem, found.result_bytes) {
-        (Some(problem), _) => format!("refused: {problem}\n"),
+        (Some(problem), _) => format!("failed: {problem}\n"),
         (None, bytes) => format!("a result of {} bytes, ", bytes.unwrap_or(0)),
     };
     text += &format!("at revision {} in {} µs", found.revision, found.micros);
     if found.volatile {
-        text += "\nit reads the time or random numbers: its result is never kept";
+        text += "\nnot cacheable: the query uses the time or random numbers";
     }
     if !found.budgets.is_empty() {
         let row = |budget: &Budget| {

@@ -25,12 +25,11 @@ use check::{Check, Whole};
 pub(super) struct ExportArgs {
     /// The file to write; `-` for standard output.
     file: PathBuf,
-    /// Also writes the stored derived values, for whoever wants to check them; an import passes
-    /// over them.
+    /// Include materialized derived values for verification; an import ignores them.
     #[arg(long)]
     cells: bool,
-    /// How fresh it must be: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'. A node
-    /// without a leader has 'local'.
+    /// Read class: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'. Use 'local' if the
+    /// cluster has no leader.
     #[arg(long, value_name = "CLASS", default_value = "fresh")]
     read: ReadClass,
     #[command(flatten)]
@@ -88,16 +87,15 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
     let stdout = args.file == Path::new("-");
     let mut out = Target::open(&args.file, stdout)?;
     let opening = client.export(&at, args.cells, args.read);
-    let mut chunks = showing("asking for the export", opening).await?;
+    let mut chunks = showing("requesting the export", opening).await?;
     let mut check = Check::default();
     let bar = ProgressBar::new_spinner().with_style(style());
-    let unwritten = |e: std::io::Error| {
-        Failure::here(format!("{} cannot be written: {e}", args.file.display()))
-    };
+    let unwritten =
+        |e: std::io::Error| Failure::here(format!("cannot write {}: {e}", args.file.display()));
     loop {
         let next = chunks.next().await.map_err(|why| AdminError::Unreachable {
             endpoint: at.0.clone(),
-            why: format!("the export broke off: {why}"),
+            why: format!("the export was interrupted: {why}"),
         })?;
         let Some(bytes) = next else { break };
         check.take(&bytes).map_err(|why| broken(&why))?;
@@ -122,7 +120,7 @@ pub(super) fn style() -> ProgressStyle {
 }
 
 fn broken(why: &str) -> Failure {
-    Failure::here(format!("the node's export is not whole: {why}; try again"))
+    Failure::here(format!("the export is incomplete: {why}; try again"))
 }
 
 /// Where an export goes: beside its name, until it is whole.
@@ -144,7 +142,7 @@ impl Target {
         part.push(".part");
         let part = PathBuf::from(part);
         let opened = File::create(&part)
-            .map_err(|e| Failure::here(format!("{} cannot be written: {e}", part.display())))?;
+            .map_err(|e| Failure::here(format!("cannot write {}: {e}", part.display())))?;
         Ok(Self {
             file: BufWriter::new(Box::new(opened)),
             names: Some((part, file.to_owned())),

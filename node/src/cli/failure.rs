@@ -59,8 +59,9 @@ impl Failure {
     /// Nobody knows whether the mutation under `key` happened.
     pub(super) fn unknown(key: &str, why: &str) -> Self {
         let message = format!(
-            "nobody knows whether it happened: {why}\nRun the same command with --key {key} to \
-             learn its outcome; it will not happen twice."
+            "outcome unknown: {why}\n\
+             Run the same command with --key {key} to get the outcome; the mutation will not be \
+             applied twice."
         );
         Self {
             code: exit::UNKNOWN,
@@ -93,7 +94,7 @@ impl Failure {
     /// With a hint for a call that came without a good token.
     fn hinted(mut self, flags: &str) -> Self {
         if self.is(code::UNAUTHENTICATED) {
-            self.message += &format!("\n  {flags} gives this command a token");
+            self.message += &format!("\n  set the token with {flags}");
         }
         self
     }
@@ -142,7 +143,7 @@ impl Failure {
 
 impl From<NoAnswer> for Failure {
     fn from(no_answer: NoAnswer) -> Self {
-        let message = format!("{no_answer}\n  --url or FLOWER_URL names another address");
+        let message = format!("{no_answer}\n  set the address with --url or FLOWER_URL");
         Self {
             code: exit::UNREACHABLE,
             message,
@@ -161,7 +162,7 @@ impl From<AdminError> for Failure {
             AdminError::Unreachable { .. } => Self {
                 code: exit::UNREACHABLE,
                 message: format!(
-                    "{message}\n  --admin-url or FLOWER_ADMIN_URL names another address"
+                    "{message}\n  set the address with --admin-url or FLOWER_ADMIN_URL"
                 ),
                 problem: None,
             },

@@ -12,7 +12,7 @@ use super::{AdminTarget, Failure, Output, print, progress::showing};
 
 pub(super) async fn footprint(at: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = at.client()?;
-    let report = showing("asking the node", client.report(&at)).await?;
+    let report = showing("querying the node", client.report(&at)).await?;
     match output {
         Output::Json => print::json(&json!({ "footprint": report.footprint, "disk": report.disk })),
         Output::Text => {
@@ -27,7 +27,7 @@ fn text(report: &Report) -> String {
     let plan = |part: fn(&MemoryPlan) -> u64| now.plan.as_ref().map(part);
     let memory = [
         (
-            "container, file cache included",
+            "container, including file cache",
             now.cgroup_usage_bytes,
             now.limit_bytes,
         ),
@@ -47,7 +47,7 @@ fn text(report: &Report) -> String {
             plan(|p| p.log_page_cache_bytes),
         ),
         (
-            "  values",
+            "  value cache",
             Some(now.value_cache_bytes),
             plan(|p| p.value_cache_bytes),
         ),
@@ -57,7 +57,7 @@ fn text(report: &Report) -> String {
             plan(|p| p.heaps_bytes),
         ),
         (
-            "  tail of the log",
+            "  log tail",
             Some(now.log_tail_bytes),
             plan(|p| p.log_bytes),
         ),
@@ -65,19 +65,19 @@ fn text(report: &Report) -> String {
     let rows = memory.map(|(what, now, at_most)| {
         vec![what.to_owned(), print::known(now), print::known(at_most)]
     });
-    let mut text = print::table(&["MEMORY", "NOW", "AT MOST"], rows.into(), 1).trim_fmt();
+    let mut text = print::table(&["MEMORY", "CURRENT", "AT MOST"], rows.into(), 1).trim_fmt();
     let disk = [
         ("state.redb", print::bytes(now.state_file_bytes)),
         ("raft.redb", print::bytes(now.log_file_bytes)),
         ("stored keys and values", print::bytes(now.stored_bytes)),
         ("receipts", now.receipts.to_string()),
         ("free", print::bytes(report.disk.free_bytes)),
-        ("kept free", print::bytes(report.disk.reserve_bytes)),
+        ("reserved", print::bytes(report.disk.reserve_bytes)),
     ];
     let rows = disk.map(|(what, value)| vec![what.to_owned(), value]);
     text += &format!(
         "\n\n{}",
-        print::table(&["DISK", "NOW"], rows.into(), 1).trim_fmt()
+        print::table(&["DISK", "CURRENT"], rows.into(), 1).trim_fmt()
     );
     text + &ratios(now)
 }

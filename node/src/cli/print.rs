@@ -19,7 +19,7 @@ pub(crate) fn line(text: impl Display) {
     if error.kind() == std::io::ErrorKind::BrokenPipe {
         std::process::exit(READER_GONE);
     }
-    complain(format_args!("the output cannot be written: {error}"));
+    complain(format_args!("cannot write the output: {error}"));
     std::process::exit(i32::from(super::exit::FAILED));
 }
 
@@ -31,7 +31,7 @@ pub(crate) fn complain(text: impl Display) {
 /// A JSON document on standard output.
 pub(super) fn json(value: &impl Serialize) -> Result<(), Failure> {
     let text = serde_json::to_string_pretty(value);
-    line(text.map_err(|e| Failure::here(format!("cannot be printed: {e}")))?);
+    line(text.map_err(|e| Failure::here(format!("cannot format the output: {e}")))?);
     Ok(())
 }
 

@@ -11,8 +11,8 @@ use super::{AdminTarget, Failure, Output, print, progress::showing};
 
 #[derive(Debug, Args)]
 pub(super) struct RecoverArgs {
-    /// Does it: what the others acknowledged behind this entry, the last in this node's log, is
-    /// given up.
+    /// Perform the recovery, discarding any writes after this index, which must be the last in
+    /// this node's log.
     #[arg(long, value_name = "INDEX")]
     accept_loss_after: Option<u64>,
     #[command(flatten)]
@@ -21,11 +21,11 @@ pub(super) struct RecoverArgs {
 
 pub(super) async fn recover(args: RecoverArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
-    let survey = showing("asking every member", client.survey(&at)).await?;
+    let survey = showing("querying all members", client.survey(&at)).await?;
     let accepted = args.accept_loss_after;
     if let Some(accept_loss_after) = accepted {
         let member = survey.identity.member.ok_or_else(|| {
-            Failure::here("the node has no member: its data cannot be read, or it has none")
+            Failure::here("the node has no member id: its data is missing or unreadable")
         })?;
         let call = Recover {
             member,
@@ -62,12 +62,12 @@ fn text(survey: &Survey, accepted: bool) -> String {
             identity.name, survey.revision
         ),
         format!(
-            "kept: everything in its log, up to entry {}; it knows entries up to {} to be committed",
+            "kept: this node's whole log, up to entry {} (known to be committed up to {})",
             end(survey.last_log),
             survey.committed
         ),
-        "lost: what the others acknowledged behind that entry; nobody can tell whether there is \
-         any while they are away"
+        "lost: any later writes that other members acknowledged; these cannot be detected while \
+         those members are unreachable"
             .to_owned(),
     ];
     let rows = survey.others.iter().map(|other| {
@@ -79,29 +79,30 @@ fn text(survey: &Survey, accepted: bool) -> String {
             said(other),
         ]
     });
-    let head = ["GIVEN UP", "ADDRESS", "ROLE", "LOG ENDS AT", "STATE"];
+    let head = ["TO REMOVE", "ADDRESS", "ROLE", "LAST ENTRY", "STATE"];
     lines.push(print::table(&head, rows.collect(), 5).trim_fmt());
     lines.push(match (&survey.refused, survey.last_log, accepted) {
-        (_, _, true) => "accepted: the node starts anew, asks the members above once more, and \
-                         makes it. Follow it with `flower status`; members are added as to any \
-                         group of one"
-            .to_owned(),
-        (Some(why), _, false) => format!("refused now: {why}"),
+        (_, _, true) => {
+            "accepted: the node will restart, check the members above again, and recover as a \
+             single-member group. Monitor it with `flower status`, then add members as usual"
+                .to_owned()
+        }
+        (Some(why), _, false) => format!("recovery would be refused: {why}"),
         (None, Some(last), false) => format!(
-            "Nothing was done. Look at every other member that is left, and recover from the one \
-             whose log ends latest. If the members above cannot come back, run here:\n  \
+            "Nothing was changed. Check every surviving member and recover from the one with the \
+             most recent log. If the members above cannot return, run this on the same node:\n  \
              flower recover --accept-loss-after {}",
             last.index
         ),
-        (None, None, false) => "Nothing was done: the log is empty".to_owned(),
+        (None, None, false) => "Nothing was changed: the log is empty".to_owned(),
     });
     lines.join("\n")
 }
 
 fn said(other: &SurveyedMember) -> String {
     match (&other.why, other.answers) {
-        (None, _) => "answers".to_owned(),
-        (Some(why), true) => format!("answers: {why}"),
+        (None, _) => "reachable".to_owned(),
+        (Some(why), true) => format!("reachable: {why}"),
         (Some(why), false) => why.clone(),
     }
 }

@@ -116,14 +116,14 @@ fn state(id: MemberId, answer: Option<&Result<Report, AdminError>>, heard: Optio
         Some(Err(AdminError::Unreachable { why, .. })) if why.starts_with(UNRESOLVED) => {
             let here = "not reachable from here (name cannot be resolved)";
             match heard {
-                Some(true) => format!("answers its leader, {here}"),
-                Some(false) => format!("does not answer its leader, {here}"),
+                Some(true) => format!("connected to the leader, {here}"),
+                Some(false) => format!("not connected to the leader, {here}"),
                 None => here.to_owned(),
             }
         }
         None | Some(Err(AdminError::Unreachable { .. })) if heard == Some(true) => {
             // Its name may be one that only the cluster's own network knows.
-            "answers its leader".to_owned()
+            "connected to the leader".to_owned()
         }
         None | Some(Err(AdminError::Unreachable { .. })) => "unreachable".to_owned(),
         Some(Err(error)) => error.to_string(),
@@ -136,7 +136,7 @@ fn state(id: MemberId, answer: Option<&Result<Report, AdminError>>, heard: Optio
             format!("replaced by {now}")
         }
         Some(Ok(report)) if report.role == Role::Leader && !report.quorum_lease => {
-            "hears no quorum: nothing is written".to_owned()
+            "no quorum: writes are unavailable".to_owned()
         }
         Some(Ok(report)) if report.ready => "ready".to_owned(),
         Some(Ok(report)) => report
@@ -177,7 +177,7 @@ pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failur
         let answers = ask_all(&client, &asked, &at).await;
         Ok::<_, AdminError>((asked, answers))
     };
-    let (asked, answers) = showing("asking every member", asking).await?;
+    let (asked, answers) = showing("querying all members", asking).await?;
     let members = rows(&asked, &answers);
     let status = Status {
         cluster: asked.identity.cluster.as_ref().map(ToString::to_string),
@@ -204,14 +204,11 @@ fn text(status: &Status) -> String {
     let mut lines = Vec::new();
     match (&status.cluster, identity.lifecycle) {
         (_, Lifecycle::Broken) => {
-            let why = identity
-                .broken
-                .as_deref()
-                .unwrap_or("its data cannot be read");
+            let why = identity.broken.as_deref().unwrap_or("data is unreadable");
             return format!("{} is broken: {why}", identity.name);
         }
         (None, _) => {
-            return format!("{} belongs to no cluster yet", identity.name);
+            return format!("{} has not joined a cluster yet", identity.name);
         }
         (Some(cluster), _) => {
             let formed = if status.formed {
@@ -231,7 +228,7 @@ fn text(status: &Status) -> String {
     };
     lines.push(format!("revision {}, {application}", status.revision));
     if let Some(recovery) = &status.report.recovery {
-        lines.push(format!("its quorum was lost for good once: {recovery}"));
+        lines.push(format!("recovered from quorum loss: {recovery}"));
     }
     if let Some(deployment) = &status.report.deployment {
         lines.extend(deployment.build.as_ref().map(ToString::to_string));

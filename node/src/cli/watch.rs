@@ -26,10 +26,10 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from
 pub(super) struct WatchArgs {
     /// Name of the query.
     name: String,
-    /// Its arguments, JSON.
+    /// Arguments, as JSON.
     #[arg(default_value = "{}")]
     args: String,
-    /// End after so many results; a fault that the query declares counts as one.
+    /// Exit after this many results; a declared application error counts as a result.
     #[arg(long, value_name = "NUMBER")]
     steps: Option<u64>,
     #[command(flatten)]
@@ -139,7 +139,8 @@ fn refused(answer: &Answer, pause: Duration) -> Result<Duration, Failure> {
 pub(super) async fn watch(args: WatchArgs, output: Output) -> Result<(), Failure> {
     check_json(&args.args)?;
     let given = RawValue::from_string(args.args.clone());
-    let given = given.map_err(|e| Failure::here(format!("the arguments are no JSON: {e}")))?;
+    let given =
+        given.map_err(|e| Failure::here(format!("the arguments are not valid JSON: {e}")))?;
     let api = args.at.api()?;
     let mut follower = Follower::default();
     let (begun, mut reached) = (Instant::now(), false);
@@ -170,7 +171,7 @@ pub(super) async fn watch(args: WatchArgs, output: Output) -> Result<(), Failure
 /// A connection that was lost is told once it was there.
 fn told_lost(why: &NoAnswer, reached: bool) {
     if reached {
-        print::complain(format_args!("{why}; trying again"));
+        print::complain(format_args!("{why}; retrying"));
     }
 }
 
@@ -207,7 +208,7 @@ async fn follow(
             return Ok(Next::After(PAUSES.0));
         };
         let meaning = follower.take(&event);
-        let meaning = meaning.map_err(|e| Failure::here(format!("a frame makes no sense: {e}")))?;
+        let meaning = meaning.map_err(|e| Failure::here(format!("invalid watch frame: {e}")))?;
         let revision = follower
             .revision
             .as_deref()
@@ -224,7 +225,7 @@ async fn follow(
                 print::line(json!({ "revision": at, "problem": problem }));
             }
             (Meaning::Reload(hash), _) => {
-                print::complain(format_args!("deployment {hash} answers now"))
+                print::complain(format_args!("deployment {hash} is now active"))
             }
             (Meaning::Moved(after), _) => return Ok(Next::After(after)),
             (Meaning::Ended(problem), _) => return Err((*problem).into()),

@@ -30,11 +30,15 @@ impl Say {
 
     pub(super) fn started(&self, app: &Path, url: &str, data: Option<&PathBuf>) {
         let kept = data.map_or_else(
-            || "in a temporary folder, removed at the end; keep it with --data DIR".to_owned(),
+            || {
+                "in a temporary directory that is removed on exit (use --data DIR to keep it)"
+                    .to_owned()
+            },
             |dir| format!("in {}", dir.display()),
         );
         let text = format!(
-            "Flower answers at {url}; its data is {kept}.\nWatching {}; Ctrl-C ends it.",
+            "Flower is listening at {url}. Data is stored {kept}.\nWatching {}. Press Ctrl-C to \
+             stop.",
             app.display()
         );
         self.event(
@@ -62,7 +66,10 @@ impl Say {
     }
 
     pub(super) fn building(&self, app: &Path, build: &BuildInfo) {
-        let text = format!("{}: {build}; what ran before goes on", app.display());
+        let text = format!(
+            "{}: {build}; the previous version is still active",
+            app.display()
+        );
         self.event(&json!({ "event": "building", "build": build }), &text);
     }
 
@@ -83,8 +90,8 @@ impl Say {
             text += &format!("\n{hint}");
         }
         text += match before {
-            true => "\nWhat ran before goes on; save the file again to try again.",
-            false => "\nNo application runs yet; save the file again to try again.",
+            true => "\nThe previous version is still active. Save the file to retry.",
+            false => "\nNo application is deployed yet. Save the file to retry.",
         };
         self.event(
             &json!({ "event": "refused", "problem": problem, "message": why.to_string() }),
@@ -109,7 +116,7 @@ impl Say {
         if commands.is_empty() {
             return;
         }
-        let text = format!("Try, in another terminal:\n  {}", commands.join("\n  "));
+        let text = format!("Try this in another terminal:\n  {}", commands.join("\n  "));
         self.event(&json!({ "event": "hints", "commands": commands }), &text);
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn step(
             // It was sent again, and its answer was lost.
             Some(done) if done == call.import => answer(done_already(&call.step)),
             _ => refuse(position(
-                "no import of this export is under way; begin it again",
+                "no import of this export is in progress; start the import again",
             )),
         });
     };
@@ -99,9 +99,11 @@ fn page(
             Err(ImportError::Storage(error)) => Err(error),
         },
         (None, true) => refused(position(
-            "rows come before the derived values of rows, which are evaluated already",
+            "rows cannot be imported after derived values have been evaluated",
         )),
-        (Some(_), false) => refused(position("derived values of rows come before roots")),
+        (Some(_), false) => refused(position(
+            "roots cannot be imported until the derived values of all rows are evaluated",
+        )),
         (Some(roots), true) => match Roots::of_lines(deployment, &roots) {
             Ok(found) => {
                 mark.written.roots += roots.len() as u64;
@@ -148,7 +150,8 @@ fn begin(
             match planned {
                 // Without rows nothing is to be built, unless a build of the same was begun.
                 Ok(planned) if planned.building => {
-                    let why = "its application is still being built here; import when it is active";
+                    let why =
+                        "the export's application is still being built; retry when it is active";
                     return Ok(refuse(position(why)));
                 }
                 Ok(planned) => patch.add(PatchBuilder::from(&planned.patch)),
@@ -166,7 +169,7 @@ fn finish(mark: &Mark, counts: Counts) -> Result<Prepared, ViewError> {
     let expected = Counts { cells: 0, ..counts };
     if !mark.all_built || mark.written != expected {
         return Ok(refuse(position(
-            "not all lines are written and evaluated; begin again to learn how far it is",
+            "the import is incomplete; run it again to resume",
         )));
     }
     let mut patch = PatchBuilder::new();
@@ -219,23 +222,23 @@ pub(super) fn under_way(view: &dyn View) -> Result<Option<Problem>, ViewError> {
         return Ok(None);
     };
     let detail = format!(
-        "an export of revision {} is being imported, and {} of its lines are written; nothing \
-         else is until it is done. If it broke off, run 'flower import' of the same file again",
+        "an export of revision {} is being imported ({} lines written), which blocks other \
+         writes. If the import was interrupted, run 'flower import' with the same file to resume",
         mark.revision,
         mark.written.imported()
     );
     Ok(Some(
-        Problem::new(503, code::IMPORTING, "An import is under way", detail).retryable(),
+        Problem::new(503, code::IMPORTING, "Import in progress", detail).retryable(),
     ))
 }
 
 fn another(mark: &Mark) -> Problem {
     let detail = format!(
-        "another export, of revision {} and with checksum {}, is being imported; finish it with \
-         'flower import' of its file, or use an empty database",
+        "another export (revision {}, checksum {}) is being imported; finish it by running \
+         'flower import' with that file, or use an empty database",
         mark.revision, mark.import
     );
-    Problem::new(409, code::IMPORTING, "An import is under way", detail)
+    Problem::new(409, code::IMPORTING, "Import in progress", detail)
 }
 
 /// The refusal of an import into a database that is used.
@@ -243,9 +246,9 @@ pub fn not_empty() -> Problem {
     Problem::new(
         409,
         admin::code::NOT_EMPTY,
-        "The database is not empty",
-        "the database has rows or receipts; an export is imported into one that has none: make a \
-         new cluster for it",
+        "Database not empty",
+        "the database contains rows or receipts, and an import requires an empty one; create a \
+         new cluster",
     )
 }
 
@@ -253,12 +256,12 @@ fn bad_export(why: &str) -> Problem {
     Problem::new(
         422,
         admin::code::BAD_EXPORT,
-        "The export is refused",
-        format!("{why}; nothing of this page is written"),
+        "Invalid export",
+        format!("{why}; this batch was not written"),
     )
 }
 
 fn position(why: &str) -> Problem {
-    let title = "Not the next step";
+    let title = "Import step out of order";
     Problem::new(409, admin::code::IMPORT_POSITION, title, why)
 }

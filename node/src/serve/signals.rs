@@ -14,7 +14,7 @@ impl Signals {
     /// From now on neither ends the process by itself.
     pub(crate) fn new() -> Result<Self, Fatal> {
         let listen = |kind| {
-            signal(kind).map_err(|e| Fatal::new(format!("signals cannot be listened to: {e}")))
+            signal(kind).map_err(|e| Fatal::new(format!("cannot install signal handlers: {e}")))
         };
         Ok(Self {
             terminate: listen(SignalKind::terminate())?,

@@ -31,8 +31,8 @@ pub fn judge(ops: &[Op]) -> Option<String> {
         (*ended < old).then(|| {
             let (at, before) = (&op.at, op.begun_ms - ended);
             format!(
-                "{:?} was told revision {revision} at {at}, {before} ms after revision {known} was \
-                 known",
+                "{:?} returned revision {revision} at {at}, {before} ms after revision {known} \
+                 was observed",
                 op.call
             )
         })

@@ -69,7 +69,7 @@ pub fn judge(ops: &[Op]) -> Option<String> {
             let value = values.get_mut(&serial);
             let Some(value) = value.filter(|value| value.begun < ended) else {
                 return Some(format!(
-                    "{key}: serial {serial} was read and not written before ({} to {ended})",
+                    "{key}: serial {serial} was read without a preceding write ({} to {ended})",
                     op.begun
                 ));
             };
@@ -102,7 +102,8 @@ fn in_order(key: &str, mut values: Vec<Value>) -> Option<String> {
     };
     let (one, other) = overlap.or_else(no_room)?;
     Some(format!(
-        "{key}: not linearizable: serial {} was there from {} to {} at least, and serial {} between",
+        "{key}: not linearizable: serial {} was current from {} to at least {}, but serial {} \
+         was observed in between",
         one.serial, one.first_end, one.last_begin, other.serial
     ))
 }

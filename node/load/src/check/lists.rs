@@ -73,7 +73,7 @@ impl<'a> Known<'a> {
 
     fn place(&mut self, list: &'a str, at: u64, serial: u64) -> Option<String> {
         let there = *self.places.entry((list, at)).or_insert(serial);
-        (there != serial).then(|| format!("{list}: place {at} is of {there} and of {serial}"))
+        (there != serial).then(|| format!("{list}: position {at} holds both {there} and {serial}"))
     }
 
     fn read(&mut self, op: &'a Op, list: &'a List) -> Option<String> {
@@ -82,13 +82,13 @@ impl<'a> Known<'a> {
         let holds = list.items.len() as u64 * LONG + sum;
         if list.holds != holds {
             return Some(format!(
-                "{name}: the value kept is {}, and evaluated anew {holds}",
+                "{name}: the stored value is {}, but recomputing it gives {holds}",
                 list.holds
             ));
         }
         for (number, (at, serial)) in list.items.iter().enumerate() {
             if *at != number as u64 + 1 {
-                return Some(format!("{name}: place {at} follows {number}"));
+                return Some(format!("{name}: position {at} follows {number}"));
             }
             let write = self.writes.get(serial);
             let real = write.is_some_and(|write| {
@@ -96,7 +96,7 @@ impl<'a> Known<'a> {
                 here && op.ended.is_none_or(|ended| ended > write.begun)
             });
             if !real {
-                return Some(format!("{name}: serial {serial} was never put there"));
+                return Some(format!("{name}: serial {serial} was never appended"));
             }
             if let Some(why) = self.place(name, *at, *serial) {
                 return Some(why);

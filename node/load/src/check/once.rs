@@ -46,7 +46,7 @@ pub fn judge(ops: &[Op], traces: &[u64]) -> Option<String> {
     let lied: BTreeSet<u64> = refused.intersection(&found).copied().collect();
     if !lied.is_empty() {
         return Some(format!(
-            "written, though the client was told that nothing happened: serials {}",
+            "written although reported as not applied: serials {}",
             few(&lied)
         ));
     }

@@ -26,8 +26,8 @@ pub fn judge(ops: &[Op]) -> Option<String> {
         (!fits).then(|| {
             let (client, at) = (op.client, &op.at);
             format!(
-                "the receipt of serial {of} says {kept:?} at {at}, and client {client} was told \
-                 {told:?}"
+                "the receipt of serial {of} contains {kept:?} at {at}, but client {client} \
+                 received {told:?}"
             )
         })
     })

@@ -24,7 +24,7 @@ pub fn judge(ops: &[Op]) -> Option<String> {
             if let Outcome::Written { version, .. } = &op.outcome {
                 if let Some(other) = versions.insert((key, *version), *serial) {
                     return Some(format!(
-                        "{key}: serials {other} and {serial} both made version {version}"
+                        "{key}: serials {other} and {serial} both created version {version}"
                     ));
                 }
                 keys.entry(key).or_default().push(Placed {
@@ -121,7 +121,7 @@ fn fits<'a>(
     }
     match versions.insert((key, version), serial) {
         Some(other) if other != serial => Some(format!(
-            "{key}: version {version} is serial {other} and serial {serial}"
+            "{key}: version {version} has both serial {other} and serial {serial}"
         )),
         _ => None,
     }

@@ -31,7 +31,9 @@ pub fn judge(ops: &[Op]) -> Option<String> {
         if *revision > 0
             && let Some(other) = owners.insert(*revision, serial)
         {
-            return Some(format!("revision {revision} is of {other} and of {serial}"));
+            return Some(format!(
+                "revision {revision} was assigned to both {other} and {serial}"
+            ));
         }
         let writes = match &op.call {
             Call::Put { key, .. } => all.registers.entry(key).or_default(),
@@ -45,7 +47,7 @@ pub fn judge(ops: &[Op]) -> Option<String> {
         let places: Vec<_> = writes.iter().collect();
         let pair = places.windows(2).find(|pair| pair[0].1 >= pair[1].1)?;
         Some(format!(
-            "{name}: revision and place go different ways: {pair:?}"
+            "{name}: revision order and position order disagree: {pair:?}"
         ))
     });
     let backwards = backwards.next();
@@ -92,7 +94,8 @@ fn shows(op: &Op, (name, writes): (&str, &Writes), revision: u64, place: u64) ->
     let missed = (*last > place).then_some((at, last));
     let (at, wrong) = missed.or(late)?;
     Some(format!(
-        "{name}: {place} was told at revision {revision} at {}, and {wrong} was written at {at}",
+        "{name}: {place} was returned at revision {revision} by {}, but {wrong} was written at \
+         {at}",
         op.at
     ))
 }

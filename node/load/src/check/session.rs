@@ -15,8 +15,8 @@ pub fn judge(ops: &[Op]) -> Option<String> {
             && revision < min
         {
             return Some(format!(
-                "client {} has seen revision {min}, and was told one of revision {revision} at {} \
-                 by a session read: {:?}",
+                "client {} has seen revision {min}, but a session read returned revision \
+                 {revision} at {}: {:?}",
                 op.client, op.at, op.call
             ));
         }
@@ -28,8 +28,8 @@ pub fn judge(ops: &[Op]) -> Option<String> {
                 let newest = seen.get(&(op.client, key.as_str())).copied().unwrap_or(0);
                 if matches!(class, Class::Session(_)) && found.1 < newest {
                     return Some(format!(
-                        "client {} has seen version {newest} of {key}, and was told version {} at \
-                         {} by a session read",
+                        "client {} has seen version {newest} of {key}, but a session read \
+                         returned version {} at {}",
                         op.client, found.1, op.at
                     ));
                 }

@@ -25,7 +25,8 @@ pub fn judge(ops: &[Op], each: i64) -> Option<String> {
         let before = opened.iter().filter(|ended| **ended < op.begun).count();
         if op.call.class() == Some(Class::Fresh) && told.accounts.len() < before {
             return Some(format!(
-                "a fresh read shows {} accounts at revision {} at {}, and {before} had been opened",
+                "a fresh read shows {} accounts at revision {} at {}, but {before} had been \
+                 opened",
                 told.accounts.len(),
                 told.revision,
                 op.at
@@ -34,7 +35,7 @@ pub fn judge(ops: &[Op], each: i64) -> Option<String> {
         let (other, at) = known.entry(told.revision).or_insert((told, &op.at));
         if *other != &**told {
             return Some(format!(
-                "revision {} is not the same at {at} and at {}: {other:?} and {told:?}",
+                "revision {} differs between {at} and {}: {other:?} and {told:?}",
                 told.revision, op.at
             ));
         }
@@ -45,7 +46,7 @@ pub fn judge(ops: &[Op], each: i64) -> Option<String> {
         let gone = |name: &String| !after.accounts.iter().any(|(other, _)| other == name);
         let (name, _) = before.accounts.iter().find(|(name, _)| gone(name))?;
         Some(format!(
-            "{name} is there at revision {} and gone at revision {} at {at}",
+            "{name} exists at revision {} but is missing at revision {} at {at}",
             before.revision, after.revision
         ))
     })

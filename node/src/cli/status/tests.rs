@@ -96,7 +96,7 @@ fn a_leader_without_a_quorum_is_not_called_ready() {
     let answers: Answers = [(MemberId(1), Ok(asked.clone()))].into();
     assert_eq!(
         rows(&asked, &answers)[0].state,
-        "hears no quorum: nothing is written"
+        "no quorum: writes are unavailable"
     );
 }
 
@@ -139,7 +139,12 @@ fn who_is_not_reached_from_here_may_answer_its_leader() {
         .collect();
     assert_eq!(
         states,
-        ["ready", "answers its leader", "unreachable", "unreachable"]
+        [
+            "ready",
+            "connected to the leader",
+            "unreachable",
+            "unreachable"
+        ]
     );
 }
 
@@ -173,11 +178,16 @@ fn names_that_only_the_cluster_knows_are_told_and_the_leader_fills_in() {
         told(rows(&leader, &answers)),
         [
             (1, "leader", "ready".to_owned(), None),
-            (2, "voter", format!("answers its leader, {here}"), Some(3)),
+            (
+                2,
+                "voter",
+                format!("connected to the leader, {here}"),
+                Some(3)
+            ),
             (
                 3,
                 "learner",
-                format!("does not answer its leader, {here}"),
+                format!("not connected to the leader, {here}"),
                 Some(90)
             ),
             (4, "learner", here.to_owned(), None),
