@@ -126,6 +126,48 @@ async fn perform(world: &mut World, act: &Act) {
     }
 }
 
+async fn converges(first: u32, acts: &[Act]) {
+    let mut world = World::new(json!({ "replicas": first }));
+    world.settle().await;
+    for act in acts {
+        perform(&mut world, act).await;
+    }
+    // Faults end; the cluster must come to rest as the spec says.
+    for node in world.nodes.0.lock().nodes.values_mut() {
+        node.up = true;
+    }
+    world.nodes.0.lock().lose_next_answer = false;
+    world.turn();
+    world.settle().await;
+    world.turn();
+    world.settle().await;
+    let wanted = u32::try_from(world.object().spec.replicas).expect("few");
+    assert_eq!(world.voters(), (0..wanted).collect::<Vec<_>>());
+    assert!(world.is("Ready"), "{:#?}", world.status());
+}
+
+/// The last two passes remove the second voter and restart the first, with no turn in between.
+#[tokio::test]
+async fn a_removal_survives_an_immediate_restart_of_the_last_voter() {
+    use Act::{LoseVolume, Pass, Passes, Scale, Template};
+    let acts = [
+        Scale(5),
+        Passes(3),
+        Passes(2),
+        Template(1),
+        Passes(1),
+        Passes(4),
+        Pass,
+        Scale(1),
+        Passes(2),
+        Passes(2),
+        Pass,
+        Pass,
+        LoseVolume(1),
+    ];
+    converges(1, &acts).await;
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 48, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
@@ -138,24 +180,6 @@ proptest! {
             .enable_all()
             .build()
             .expect("a runtime");
-        runtime.block_on(async {
-            let mut world = World::new(json!({ "replicas": first }));
-            world.settle().await;
-            for act in &acts {
-                perform(&mut world, act).await;
-            }
-            // Faults end; the cluster must come to rest as the spec says.
-            for node in world.nodes.0.lock().nodes.values_mut() {
-                node.up = true;
-            }
-            world.nodes.0.lock().lose_next_answer = false;
-            world.turn();
-            world.settle().await;
-            world.turn();
-            world.settle().await;
-            let wanted = u32::try_from(world.object().spec.replicas).expect("few");
-            assert_eq!(world.voters(), (0..wanted).collect::<Vec<_>>());
-            assert!(world.is("Ready"), "{:#?}", world.status());
-        });
+        runtime.block_on(converges(first, &acts));
     }
 }

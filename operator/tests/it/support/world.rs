@@ -33,6 +33,8 @@ pub struct World {
     pub ctx: Arc<Ctx>,
     /// Directories by claim uid: what a volume holds.
     volumes: BTreeMap<String, super::admin::Node>,
+    /// Claim uid mounted by each running process, by pod address.
+    mounts: BTreeMap<String, String>,
     /// Ordinals that cannot be scheduled.
     pub unschedulable: Vec<u32>,
 }
@@ -51,6 +53,7 @@ impl World {
             nodes,
             ctx,
             volumes: BTreeMap::new(),
+            mounts: BTreeMap::new(),
             unschedulable: Vec::new(),
         }
     }
@@ -233,7 +236,12 @@ impl World {
             .cloned()
             .collect();
         for address in gone {
-            group.nodes.remove(&address);
+            // Whatever a node committed is durable, even if its pod ends in the same turn.
+            if let (Some(node), Some(claim)) =
+                (group.nodes.remove(&address), self.mounts.remove(&address))
+            {
+                self.volumes.insert(claim, node);
+            }
         }
         for (address, (_, claim)) in running {
             let known = self.volumes.get(&claim).cloned();
@@ -254,6 +262,7 @@ impl World {
                 }
             }
             let node = group.nodes[&address].clone();
+            self.mounts.insert(address, claim.clone());
             self.volumes.insert(claim, node);
         }
     }
