@@ -1,9 +1,8 @@
 //! Named points between effects at which tests end the process, to show that the next pass
-//! resumes from what it observes. Without the environment variable they do nothing.
-
-use std::sync::OnceLock;
+//! resumes from what it observes. They do nothing without the `failpoints` feature.
 
 /// Names the point at which the process ends.
+#[cfg(feature = "failpoints")]
 pub const VARIABLE: &str = "FLOWER_OPERATOR_FAILPOINT";
 /// Exit code of an end at a failpoint.
 pub const EXIT_CODE: i32 = 86;
@@ -26,10 +25,9 @@ pub const NAMES: [&str; 12] = [
 
 /// Ends the process if this is the chosen point.
 pub fn reach(name: &'static str) {
-    static CHOSEN: OnceLock<Option<String>> = OnceLock::new();
     debug_assert!(NAMES.contains(&name));
-    let chosen = CHOSEN.get_or_init(|| std::env::var(VARIABLE).ok());
-    if chosen.as_deref() == Some(name) {
+    #[cfg(feature = "failpoints")]
+    if std::env::var(VARIABLE).as_deref() == Ok(name) {
         tracing::error!(failpoint = name, "ending the process at a failpoint");
         std::process::exit(EXIT_CODE);
     }
@@ -39,6 +37,7 @@ pub fn reach(name: &'static str) {
 ///
 /// # Errors
 /// The name and the ones that exist.
+#[cfg(feature = "failpoints")]
 pub fn check() -> Result<(), String> {
     match std::env::var(VARIABLE) {
         Ok(name) if !NAMES.contains(&name.as_str()) => Err(format!(

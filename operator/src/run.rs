@@ -21,7 +21,6 @@ use crate::{
     controller,
     crd::FlowerCluster,
     events::Events,
-    failpoint,
     metrics::Metrics,
     web::{self, Health},
 };
@@ -65,7 +64,8 @@ pub struct RunArgs {
 /// # Errors
 /// When the process cannot start, or ends for another reason than SIGTERM.
 pub async fn run(args: RunArgs) -> anyhow::Result<()> {
-    failpoint::check().map_err(anyhow::Error::msg)?;
+    #[cfg(feature = "failpoints")]
+    crate::failpoint::check().map_err(anyhow::Error::msg)?;
     let client = client().await?;
     let ctx = Arc::new(context(&args, client.clone())?);
     let health = Arc::new(Health::default());
