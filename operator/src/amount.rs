@@ -41,19 +41,27 @@ impl fmt::Display for Amount {
 
 impl<'de> Deserialize<'de> for Amount {
     fn deserialize<D: Deserializer<'de>>(d: D) -> Result<Self, D::Error> {
-        #[derive(Deserialize)]
-        #[serde(untagged)]
-        enum Raw {
-            Int(u64),
-            Float(f64),
-            Text(String),
-        }
-        Ok(Self(match Raw::deserialize(d)? {
-            Raw::Int(number) => number.to_string(),
-            Raw::Float(number) => number.to_string(),
-            Raw::Text(text) => text,
+        // Any other JSON type is kept as text, so that validation can name the field.
+        Ok(Self(match serde_json::Value::deserialize(d)? {
+            serde_json::Value::String(text) => text,
+            other => other.to_string(),
         }))
     }
+}
+
+/// Non-negative Kubernetes quantities.
+const PATTERN: &str = r"^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$";
+
+/// Schema of a resource list. Values are untyped because int-or-string rejects `cpu: 0.5`.
+pub(crate) fn resource_list(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "additionalProperties": {
+            "x-kubernetes-preserve-unknown-fields": true,
+            "pattern": PATTERN,
+            "maxLength": 32,
+        },
+    })
 }
 
 impl JsonSchema for Amount {
@@ -66,7 +74,7 @@ impl JsonSchema for Amount {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "x-kubernetes-int-or-string": true,
-            "pattern": "^[0-9]+(\\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$",
+            "pattern": PATTERN,
             "maxLength": 32,
         })
     }
@@ -75,44 +83,41 @@ impl JsonSchema for Amount {
 /// Parses a quantity to thousandths, exactly where a quantity can be (digits below a
 /// thousandth are rounded up, as the API server does).
 pub fn milli(text: &str) -> Option<u128> {
+    let text = text.strip_prefix('+').unwrap_or(text);
     let end = text
         .find(|c: char| !c.is_ascii_digit() && c != '.')
         .unwrap_or(text.len());
     let (number, suffix) = text.split_at(end);
-    // The factor in thousandths.
-    let factor: u128 = match suffix {
-        "m" => 1,
-        "" => 1_000,
-        "k" => 1_000_000,
-        "M" => 1_000_000_000,
-        "G" => 1_000_000_000_000,
-        "T" => 1_000_000_000_000_000,
-        "P" => 1_000_000_000_000_000_000,
-        "E" => 1_000_000_000_000_000_000_000,
-        "Ki" => 1_000 << 10,
-        "Mi" => 1_000 << 20,
-        "Gi" => 1_000 << 30,
-        "Ti" => 1_000 << 40,
-        "Pi" => 1_000 << 50,
-        "Ei" => 1_000 << 60,
-        _ => return None,
+    // The suffix as powers of two and of ten.
+    let (binary, decimal): (u32, i8) = match suffix {
+        "n" => (0, -9),
+        "u" => (0, -6),
+        "m" => (0, -3),
+        "" => (0, 0),
+        "k" => (0, 3),
+        "M" => (0, 6),
+        "G" => (0, 9),
+        "T" => (0, 12),
+        "P" => (0, 15),
+        "E" => (0, 18),
+        "Ki" => (10, 0),
+        "Mi" => (20, 0),
+        "Gi" => (30, 0),
+        "Ti" => (40, 0),
+        "Pi" => (50, 0),
+        "Ei" => (60, 0),
+        _ => (0, suffix.strip_prefix(['e', 'E'])?.parse().ok()?),
     };
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    if whole.is_empty() || fraction.len() > 12 || whole.len() > 20 {
-        return None;
-    }
-    let whole: u128 = whole.parse().ok()?;
-    let part: u128 = if fraction.is_empty() {
-        0
+    let digits: u128 = format!("{whole}{fraction}").parse().ok()?;
+    let value = digits.checked_mul(1 << binary)?;
+    let exponent = i32::from(decimal) + 3 - i32::try_from(fraction.len()).ok()?;
+    let scale = 10u128.checked_pow(exponent.unsigned_abs())?;
+    if exponent < 0 {
+        Some(value.div_ceil(scale))
     } else {
-        let scale = 10u128.pow(u32::try_from(fraction.len()).ok()?);
-        fraction
-            .parse::<u128>()
-            .ok()?
-            .checked_mul(factor)?
-            .div_ceil(scale)
-    };
-    whole.checked_mul(factor)?.checked_add(part)
+        value.checked_mul(scale)
+    }
 }
 
 /// Whether two quantities mean the same number, however written.
@@ -162,7 +167,12 @@ mod tests {
             ("Gi", None),
             ("1Gb", None),
             ("-1", None),
-            ("1e3", None),
+            ("1e3", Some(1_000_000)),
+            ("5e-1", Some(500)),
+            ("+.5", Some(500)),
+            ("1500u", Some(2)),
+            ("1.2.3", None),
+            ("1e99", None),
             ("999999999999999999999Ei", None),
         ] {
             assert_eq!(milli(text), expected, "{text}");

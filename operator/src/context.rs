@@ -25,6 +25,8 @@ pub trait Connect: Send + Sync {
 pub struct Settings {
     /// Image of clusters that name none.
     pub default_image: String,
+    /// Default labels of every PodMonitor.
+    pub pod_monitor_labels: Vec<(String, String)>,
     /// Time for one report.
     pub report_timeout: Duration,
     /// Time for one pass: a request that is never answered must not be the last of its cluster.
@@ -39,6 +41,7 @@ impl Default for Settings {
     fn default() -> Self {
         Self {
             default_image: format!("flowerdb.dev/flower:{}", env!("CARGO_PKG_VERSION")),
+            pod_monitor_labels: Vec::new(),
             report_timeout: Duration::from_secs(2),
             pass_limit: Duration::from_secs(180),
             resync: Duration::from_secs(20),

@@ -30,17 +30,22 @@ use tracing::Instrument;
 use crate::{context::Ctx, crd::FlowerCluster, error::Error, labels, web::Health};
 
 pub mod act;
+mod admission;
 pub mod apply;
 pub mod build;
+mod deletion;
 pub mod footprint;
 pub mod health;
+pub mod metadata;
 pub mod observe;
 pub mod observed;
 pub mod pass;
 pub mod pinned;
 pub mod plan;
+mod quota;
 pub mod raft_view;
 pub mod refused;
+mod risks;
 pub mod status;
 pub mod validate;
 

@@ -1,6 +1,8 @@
 //! The FlowerCluster resource: its spec, with the rules that the API server enforces.
 //! Types only; what a rule cannot say is checked again in `controller::validate`.
 
+use std::collections::BTreeMap;
+
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -56,7 +58,7 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
         json_path = ".status.conditions[?(@.type==\"AppDeployed\")].reason"
     ),
     printcolumn(name = "Footprint", type_ = "string", json_path = ".status.footprint.summary"),
-    printcolumn(name = "Storage", type_ = "string", json_path = ".spec.storage.size"),
+    printcolumn(name = "Storage", type_ = "string", json_path = ".status.storage"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(
         name = "Waits",
@@ -131,6 +133,20 @@ pub struct FlowerClusterSpec {
     #[serde(default)]
     pub monitoring: Monitoring,
 
+    /// Labels for every generated object, including pods, claims and the generated Secret.
+    /// Changing them restarts no pod.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    #[x_kube(validation = Rule::new("self.all(key, !key.startsWith('flowerdb.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component', 'app.kubernetes.io/managed-by']))")
+        .message("labels under flowerdb.dev/ and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator"))]
+    pub common_labels: BTreeMap<String, String>,
+    /// Annotations for every generated object, including pods, claims and the generated Secret.
+    /// Changing them restarts no pod.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 64))]
+    #[x_kube(validation = Rule::new("self.all(key, !key.startsWith('flowerdb.dev/'))")
+        .message("annotations under flowerdb.dev/ are reserved for the operator"))]
+    pub common_annotations: BTreeMap<String, String>,
     /// Additions to the pods.
     #[serde(default)]
     pub pod: Pod,

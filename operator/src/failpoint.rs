@@ -8,7 +8,8 @@ pub const VARIABLE: &str = "FLOWER_OPERATOR_FAILPOINT";
 pub const EXIT_CODE: i32 = 86;
 
 /// Every point. Each is reached directly after the effect it is named after.
-pub const NAMES: [&str; 12] = [
+pub const NAMES: [&str; 13] = [
+    "fork",
     "status-save",
     "bootstrap",
     "add",

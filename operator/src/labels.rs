@@ -19,6 +19,12 @@ pub const GROUP: &str = "flowerdb.dev/group";
 pub const ROLE: &str = "flowerdb.dev/role";
 /// Hash of the pod template that a pod was made from.
 pub const TEMPLATE_HASH: &str = "flowerdb.dev/template-hash";
+/// Like `TEMPLATE_HASH`, but independent of how quantities are spelled.
+pub const VALUE_HASH: &str = "flowerdb.dev/template-value-hash";
+/// Annotation that requests a fork of copied volumes. Its value is `NAMESPACE/NAME`.
+pub const FORK: &str = "flowerdb.dev/fork";
+/// Finalizer that holds a deleted FlowerCluster until `whenDeleted` has been applied.
+pub const FINALIZER: &str = "flowerdb.dev/volume-claims";
 /// Hash of the manifest that was last applied; finds fields that are no longer wanted.
 pub const APPLIED_HASH: &str = "flowerdb.dev/applied-hash";
 /// Written by `kubectl rollout restart`; honoured in our order.
@@ -68,4 +74,11 @@ pub fn text(labels: &BTreeMap<String, String>) -> String {
         .map(|(key, value)| format!("{key}={value}"))
         .collect::<Vec<_>>()
         .join(",")
+}
+
+/// Whether `found` includes all the labels that the operator gives this cluster's objects.
+pub fn belong_to(found: &BTreeMap<String, String>, cluster: &ClusterName) -> bool {
+    object(cluster)
+        .iter()
+        .all(|(key, value)| found.get(key) == Some(value))
 }

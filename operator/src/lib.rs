@@ -13,6 +13,7 @@ pub mod error;
 pub mod events;
 pub mod failpoint;
 pub mod labels;
+mod listen;
 pub mod metrics;
 pub mod names;
 pub mod run;

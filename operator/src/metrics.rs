@@ -1,5 +1,4 @@
-//! The operator's own metrics. Counters and histograms carry no object names; the gauges of a
-//! cluster go when it goes.
+//! The operator's own metrics. A cluster's series are removed when it is deleted.
 
 use std::{future::Future, time::Instant};
 
@@ -52,6 +51,7 @@ pub struct Metrics {
     stored: IntGaugeVec,
     resident: IntGaugeVec,
     catching_up: IntGaugeVec,
+    oom_kills: IntCounterVec,
 }
 
 impl Metrics {
@@ -110,6 +110,11 @@ impl Metrics {
                 "Bytes still to be sent to members that receive an image.",
                 &cluster,
             )?,
+            oom_kills: counters(
+                "cluster_oom_kills_total",
+                "OOM kills of database containers.",
+                &cluster,
+            )?,
             registry: Registry::new(),
         };
         metrics.register()?;
@@ -132,6 +137,7 @@ impl Metrics {
         r.register(Box::new(self.stored.clone()))?;
         r.register(Box::new(self.resident.clone()))?;
         r.register(Box::new(self.catching_up.clone()))?;
+        r.register(Box::new(self.oom_kills.clone()))?;
         let info = gauges("build_info", "1; the version is a label.", &["version"])?;
         info.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         r.register(Box::new(info))
@@ -258,8 +264,21 @@ impl Metrics {
         self.catching_up.with_label_values(&labels).set(bytes(left));
     }
 
-    /// Takes a cluster's gauges away.
+    /// Exports `status.oomKills`, which survives restarts of both the pods and the operator.
+    pub fn oom_kills(&self, cluster: &ValidatedCluster, total: i32) {
+        let counter = self
+            .oom_kills
+            .with_label_values(&[cluster.namespace.as_str(), cluster.name.as_str()]);
+        let total = u64::try_from(total).unwrap_or(0);
+        if total < counter.get() {
+            counter.reset();
+        }
+        counter.inc_by(total - counter.get());
+    }
+
+    /// Removes a cluster's series.
     pub fn forget(&self, namespace: &str, name: &str) {
+        drop(self.oom_kills.remove_label_values(&[namespace, name]));
         for role in ROLES {
             drop(self.members.remove_label_values(&[namespace, name, role]));
         }

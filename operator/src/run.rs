@@ -10,7 +10,7 @@ use futures::future::join_all;
 use k8s_controller::LeaderElection;
 use kube::{Api, Client, Config, api::ListParams, client::ClientBuilder};
 use parking_lot::Mutex;
-use tokio::net::TcpListener;
+
 use tokio_util::sync::CancellationToken;
 use tower::timeout::TimeoutLayer;
 
@@ -55,8 +55,16 @@ pub struct RunArgs {
     #[arg(long, env = "FLOWER_OPERATOR_NODE_IMAGE", default_value_t = Settings::default().default_image)]
     pub node_image: String,
     /// Address of health and metrics.
-    #[arg(long, env = "FLOWER_OPERATOR_LISTEN", default_value = "0.0.0.0:8080")]
+    #[arg(long, env = "FLOWER_OPERATOR_LISTEN", default_value = "[::]:8080")]
     pub listen: String,
+    /// Comma-separated KEY=VALUE labels for every PodMonitor that the operator creates.
+    #[arg(long, env = "FLOWER_OPERATOR_POD_MONITOR_LABELS", value_delimiter = ',', value_parser = label)]
+    pub pod_monitor_labels: Vec<(String, String)>,
+}
+
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
 }
 
 /// Runs until SIGTERM, or until the Lease is lost.
@@ -70,7 +78,7 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
     let ctx = Arc::new(context(&args, client.clone())?);
     let health = Arc::new(Health::default());
     let stop = CancellationToken::new();
-    let listener = TcpListener::bind(&args.listen)
+    let listener = crate::listen::bind(&args.listen)
         .await
         .with_context(|| format!("listening at {} (setting --listen)", args.listen))?;
     let web = tokio::spawn(web::serve(
@@ -125,6 +133,7 @@ fn context(args: &RunArgs, client: Client) -> anyhow::Result<Ctx> {
         metrics: Metrics::new()?,
         settings: Settings {
             default_image: args.node_image.clone(),
+            pod_monitor_labels: args.pod_monitor_labels.clone(),
             ..Settings::default()
         },
         backoff: Backoff::default(),
@@ -247,7 +256,7 @@ async fn terminated(stop: CancellationToken) {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::Instant;
+    use tokio::{net::TcpListener, time::Instant};
 
     use super::*;
 

@@ -4,16 +4,21 @@
 use std::{sync::Arc, time::Instant};
 
 use flower_api::{
-    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fence, OfMember, code},
+    admin::{
+        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fence, Fork, OfMember, code,
+    },
     ids::{ClusterId, MemberId, Revision},
+    report::Lifecycle,
 };
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
     Api,
-    api::{DeleteParams, EvictParams, Preconditions},
+    api::{DeleteParams, PostParams, Preconditions},
 };
+use serde_json::{Value, json};
 
 use super::{
+    admission,
     observe::endpoint,
     observed::{AuthView, Observed},
     plan::{Hold, Plan, Step},
@@ -24,7 +29,10 @@ use super::{
 use crate::{
     conditions::Reason,
     context::{Ctx, RefusedBundle},
-    crd::FlowerCluster,
+    crd::{
+        FlowerCluster,
+        status::{ForkStatus, GroupStatus},
+    },
     error::Error,
     failpoint,
     names::Ordinal,
@@ -73,6 +81,11 @@ pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
             save_identity(stage, cluster, Some(*first)).await?
         }
         Step::SaveRecovery { number, claims } => save_recovery(stage, *number, claims).await?,
+        Step::SaveFork {
+            ordinal,
+            member,
+            source,
+        } => save_fork(stage, *ordinal, *member, source.clone()).await?,
         Step::Adopt { cluster } => save_identity(stage, cluster.clone(), None).await?,
         Step::DeleteClaim { ordinal, uid, .. } => delete_claim(stage, *ordinal, uid).await?,
         Step::RestartPod {
@@ -102,6 +115,35 @@ async fn save_identity(
     let group = status.group_mut(stage.cluster.group);
     group.first_member = first;
     group.bootstrapped |= first.is_none();
+    let saved = status::write(stage.ctx, &object).await?;
+    Ok(Acted::Saved(Box::new(saved)))
+}
+
+/// Saves the new cluster id and the chosen copy, so that a restarted operator forks the same one.
+async fn save_fork(
+    stage: &Stage<'_>,
+    ordinal: Ordinal,
+    member: MemberId,
+    source: Option<ClusterId>,
+) -> Result<Acted, Error> {
+    let mut object = stage.object.clone();
+    let status = object.status.get_or_insert_default();
+    status.cluster_id = Some(ClusterId(uuid::Uuid::new_v4().to_string()));
+    let group = status.group_mut(stage.cluster.group);
+    // A copied status describes the source, whose recoveries do not apply to the fork.
+    *group = GroupStatus {
+        group: group.group,
+        bootstrapped: true,
+        members: std::mem::take(&mut group.members),
+        fork: Some(ForkStatus {
+            target: stage.cluster.path(),
+            ordinal,
+            source,
+            member,
+            completed: false,
+        }),
+        ..GroupStatus::default()
+    };
     let saved = status::write(stage.ctx, &object).await?;
     Ok(Acted::Saved(Box::new(saved)))
 }
@@ -152,6 +194,23 @@ fn only(uid: &str) -> DeleteParams {
     }
 }
 
+/// Evicts a pod only if it still has this uid. `Api::evict` in kube 5.0 misspells `deleteOptions`,
+/// which makes the API server drop the precondition.
+///
+/// # Errors
+/// 409 if the uid differs, 429 if the disruption budget forbids it, or any other API error.
+pub async fn evict_pod(pods: &Api<Pod>, name: &str, uid: &str) -> kube::Result<()> {
+    let eviction = json!({
+        "apiVersion": "policy/v1",
+        "kind": "Eviction",
+        "metadata": { "name": name },
+        "deleteOptions": only(uid),
+    });
+    pods.create_subresource::<_, Value>("eviction", name, &PostParams::default(), &eviction)
+        .await
+        .map(drop)
+}
+
 async fn restart(
     stage: &Stage<'_>,
     ordinal: Ordinal,
@@ -161,12 +220,19 @@ async fn restart(
     let cluster = stage.cluster;
     let name = cluster.name.pod(cluster.group, ordinal);
     let pods: Api<Pod> = Api::namespaced(stage.ctx.client.clone(), &cluster.namespace);
+    // Never give up a working member for a pod that cannot be created.
+    let report = stage.observed.report(ordinal);
+    let working = evict || report.is_some_and(|one| one.identity.lifecycle == Lifecycle::Member);
+    if working
+        && let Some(why) = admission::rejection(stage.ctx, cluster, stage.observed, ordinal).await?
+    {
+        return Ok(Acted::Held(Hold::new(
+            Reason::PodRejected,
+            format!("pod {name} is not restarted because its replacement would be rejected: {why}"),
+        )));
+    }
     let result = if evict {
-        let params = EvictParams {
-            delete_options: Some(only(uid)),
-            ..EvictParams::default()
-        };
-        pods.evict(&name, &params).await.map(|_| ())
+        evict_pod(&pods, &name, uid).await
     } else {
         pods.delete(&name, &only(uid)).await.map(|_| ())
     };
@@ -197,11 +263,14 @@ async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
         return Ok(held);
     }
     let admin = stage.ctx.connect.connect(tokens);
-    let leader = stage.view.map_or(0, |view| view.leader_ordinal);
+    let target = match plan.step {
+        Step::Fork { ordinal, .. } => ordinal,
+        _ => stage.view.map_or(0, |view| view.leader_ordinal),
+    };
     let Some(at) = stage
         .observed
         .pods
-        .get(&leader)
+        .get(&target)
         .and_then(|pod| pod.ip.as_deref())
         .map(endpoint)
     else {
@@ -244,6 +313,16 @@ async fn send(
             let call = bootstrap(stage, cluster, *member, loose(fence));
             admin.bootstrap(at, &call).await?;
             "bootstrap"
+        }
+        Step::Fork {
+            member, cluster, ..
+        } => {
+            let call = Fork {
+                member: *member,
+                cluster: cluster.clone(),
+            };
+            admin.fork(at, &call).await?;
+            "fork"
         }
         Step::AddLearner { ordinal, member } => {
             let call = AddLearner {
@@ -385,7 +464,8 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, E
 async fn tell(stage: &Stage<'_>, step: &Step) {
     let reason = match step {
         Step::None | Step::NoteGeneration => return,
-        Step::SaveIdentity { .. } => Reason::IdentitySaved,
+        Step::Fork { .. } => Reason::Forked,
+        Step::SaveFork { .. } | Step::SaveIdentity { .. } => Reason::IdentitySaved,
         Step::Adopt { .. } => Reason::IdentityAdopted,
         Step::SaveRecovery { .. } => Reason::GroupRecovered,
         Step::Bootstrap { .. } => Reason::Bootstrapped,

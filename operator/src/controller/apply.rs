@@ -4,6 +4,7 @@
 use k8s_openapi::{
     ByteString,
     api::core::v1::{PersistentVolumeClaim, Pod, Secret},
+    apimachinery::pkg::apis::meta::v1::OwnerReference,
 };
 use kube::{
     Api,
@@ -17,6 +18,7 @@ use serde_json::{Value, json};
 
 use super::{
     build::{Kind, Manifest},
+    metadata,
     observe::live,
     observed::{AuthView, Observed},
     raft_view::RaftView,
@@ -127,7 +129,10 @@ async fn generate_auth(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<(), Erro
         ..Secret::default()
     };
     secret.metadata.name = Some(cluster.auth_secret.clone());
-    secret.metadata.labels = Some(labels::object(&cluster.name));
+    let mut common = cluster.common.tracked();
+    common.labels.extend(labels::object(&cluster.name));
+    secret.metadata.labels = Some(common.labels);
+    secret.metadata.annotations = Some(common.annotations);
     if cluster.when_deleted == WhenDeleted::Delete {
         secret.metadata.owner_references = Some(vec![cluster.owner()]);
     }
@@ -182,7 +187,7 @@ pub async fn roles(
 }
 
 /// Keeps the first objection of the API server, so that the rest is done; another error ends it.
-fn note(refused: &mut Option<Error>, error: Error) -> Result<(), Error> {
+pub(super) fn note(refused: &mut Option<Error>, error: Error) -> Result<(), Error> {
     if error.objection().is_none() {
         return Err(error);
     }
@@ -208,8 +213,8 @@ fn role(observed: &Observed, view: &RaftView, ordinal: Ordinal) -> &'static str 
     }
 }
 
-/// Makes the FlowerCluster the owner of its claims, or takes that back, as
-/// `volumeClaims.whenDeleted` says.
+/// Adds or removes the FlowerCluster as owner of its claims and generated Secret, according to
+/// `volumeClaims.whenDeleted`.
 ///
 /// # Errors
 /// When the API server refuses or does not answer.
@@ -223,18 +228,10 @@ pub async fn claim_owners(
     let mut writes = 0;
     let mut refused = None;
     for (ordinal, claim) in &observed.claims {
-        let owned = claim.owners.iter().any(|owner| owner.uid == cluster.uid);
-        let wanted = cluster.when_deleted == WhenDeleted::Delete;
-        if claim.terminating || owned == wanted {
+        let Some(owners) = changed_owners(cluster, &claim.owners).filter(|_| !claim.terminating)
+        else {
             continue;
-        }
-        let mut owners = claim.owners.clone();
-        owners.retain(|owner| owner.uid != cluster.uid);
-        if wanted {
-            let mut owner = cluster.owner();
-            owner.controller = None;
-            owners.push(owner);
-        }
+        };
         let name = cluster.name.claim(cluster.group, *ordinal);
         // One that a person made has no labels: whoever looks for the claims must find it.
         let labels = labels::group_object(&cluster.name, cluster.group);
@@ -254,7 +251,35 @@ pub async fn claim_owners(
             )?,
         }
     }
+    // A Secret that the spec names is the user's, even if it was generated once.
+    if let Some(secret) = &observed.generated_secret
+        && (cluster.generate_auth || cluster.when_deleted == WhenDeleted::Retain)
+        && let Some(owners) = changed_owners(
+            cluster,
+            secret.owner_references.as_deref().unwrap_or_default(),
+        )
+    {
+        let changes = json!({ "ownerReferences": owners });
+        metadata::patch(ctx, cluster, "Secret", secret, changes).await?;
+        writes += 1;
+    }
     refused.map_or(Ok(writes), Err)
+}
+
+/// The owners that `whenDeleted` calls for, if they differ from `current`.
+fn changed_owners(
+    cluster: &ValidatedCluster,
+    current: &[OwnerReference],
+) -> Option<Vec<OwnerReference>> {
+    let mut owners = current.to_vec();
+    owners.retain(|owner| owner.uid != cluster.uid);
+    if cluster.when_deleted == WhenDeleted::Delete {
+        owners.push(OwnerReference {
+            controller: None,
+            ..cluster.owner()
+        });
+    }
+    (owners.len() != current.len()).then_some(owners)
 }
 
 /// Takes the ownership of claims back when `volumeClaims.whenDeleted` is `Retain`, and never

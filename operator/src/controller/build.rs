@@ -108,6 +108,7 @@ fn manifest(
     body: Value,
 ) -> Manifest {
     let gvk = kind.gvk();
+    cluster.common.fill(&mut metadata);
     metadata["name"] = json!(name);
     metadata["namespace"] = json!(cluster.namespace);
     metadata["ownerReferences"] = json!([cluster.owner()]);

@@ -6,6 +6,7 @@ use super::{
     act::Acted,
     observed::{AppView, AuthView, ClaimView, NodeView, PodView},
     plan::{Hold, Step},
+    risks,
     status::Inputs,
 };
 use crate::{
@@ -56,7 +57,21 @@ fn heard(
     status: &FlowerClusterStatus,
     hold: Option<&Hold>,
 ) -> Vec<(Type, Said)> {
-    let available = available(inputs, status);
+    // These holds explain a missing leader or member better than the generic messages do.
+    let cause = hold.filter(|hold| match hold.reason {
+        Reason::CopiedVolumes => true,
+        Reason::PodRejected => inputs.observed.pod_rejected.is_some(),
+        _ => false,
+    });
+    let mut available = available(inputs, status);
+    let mut degraded = degraded(inputs);
+    if let Some(cause) = cause {
+        degraded = (true, cause.reason, cause.message.clone());
+        if !available.0 {
+            available.2.clone_from(&cause.message);
+        }
+    }
+    let full = risks::full_volumes(inputs).filter(|full| full.writes_refused);
     let progressing = progressing(inputs, hold);
     let accepted = match hold.filter(|hold| hold.reason.is_refusal()) {
         Some(hold) => (false, hold.reason, hold.message.clone()),
@@ -66,10 +81,11 @@ fn heard(
             "the spec can be carried out".to_owned(),
         ),
     };
-    let ready = match (available.0, progressing.0) {
+    let ready = match (available.0, progressing.0, full) {
         _ if !accepted.0 => (false, Reason::NotAccepted, accepted.2.clone()),
-        (false, _) => (false, Reason::NotAvailable, available.2.clone()),
-        (_, true) => (false, Reason::Progressing, progressing.2.clone()),
+        (false, ..) => (false, Reason::NotAvailable, available.2.clone()),
+        (.., Some(full)) => (false, Reason::StorageFull, full.message),
+        (_, true, _) => (false, Reason::Progressing, progressing.2.clone()),
         _ => complete(inputs, hold),
     };
     // Whether there is a newer spec is not looked at for one that is refused before it is planned.
@@ -80,7 +96,7 @@ fn heard(
         (Type::Accepted, accepted),
         (Type::Available, available),
         (Type::Progressing, progressing),
-        (Type::Degraded, degraded(inputs)),
+        (Type::Degraded, degraded),
         (Type::QuorumAtRisk, quorum(inputs, status)),
         (Type::StorageAtRisk, storage(inputs)),
     ];
@@ -141,6 +157,8 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
         Step::None => None,
         Step::SaveIdentity { .. }
         | Step::Adopt { .. }
+        | Step::SaveFork { .. }
+        | Step::Fork { .. }
         | Step::Bootstrap { .. }
         | Step::MarkFormed => Some(Reason::Bootstrapping),
         Step::SaveRecovery { .. } => Some(Reason::Replacing),
@@ -165,6 +183,9 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
 }
 
 fn degraded(inputs: &Inputs<'_>) -> Said {
+    if let Some(full) = risks::full_volumes(inputs) {
+        return (true, Reason::StorageFull, full.message);
+    }
     let cluster = inputs.cluster;
     let known = inputs.observed.group(cluster.group);
     let bootstrapped = known.is_some_and(|group| group.bootstrapped);
@@ -260,6 +281,11 @@ fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
     let voters = view.voters();
     let good = voters.iter().filter(|id| view.caught_up(**id)).count();
     let majority = voters.len() / 2 + 1;
+    if good > majority
+        && let Some(warning) = risks::colocated_voters(inputs)
+    {
+        return (true, Reason::VotersColocated, warning);
+    }
     match voters.len() {
         1 => (
             false,
@@ -280,6 +306,9 @@ fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
 }
 
 fn storage(inputs: &Inputs<'_>) -> Said {
+    if let Some(full) = risks::full_volumes(inputs) {
+        return (true, Reason::SpaceLow, full.message);
+    }
     let low: Vec<String> = inputs
         .observed
         .reports()

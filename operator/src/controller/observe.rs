@@ -31,6 +31,7 @@ use super::{
     build::{self, Kind},
     observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView},
     pinned,
+    plan::copies,
     raft_view::{NoLeader, RaftView},
     validate::ValidatedCluster,
 };
@@ -42,11 +43,8 @@ use crate::{
 /// How long the answer to "does the PodMonitor's CRD exist" is good for.
 const DISCOVERY_SECONDS: u64 = 60;
 
-/// Reads everything that one pass looks at.
-///
-/// # Errors
-/// When the API server refuses or does not answer. Nodes that do not answer are data.
-pub async fn observe(
+/// Reads the cluster's Kubernetes objects without contacting its nodes.
+pub(super) async fn objects(
     ctx: &Ctx,
     cluster: &ValidatedCluster,
     status: FlowerClusterStatus,
@@ -58,8 +56,28 @@ pub async fn observe(
     };
     children(ctx, cluster, &mut observed).await?;
     pods_and_claims(ctx, cluster, &mut observed).await?;
+    let secret = secret(ctx, cluster).await?;
+    observed.auth = auth(secret.as_ref());
+    observed.generated_secret = secret
+        .filter(|secret| {
+            cluster.auth_secret == cluster.name.auth_secret()
+                && labels::belong_to(secret.labels(), &cluster.name)
+        })
+        .map(|secret| secret.metadata);
+    Ok(observed)
+}
+
+/// Reads everything that one pass looks at.
+///
+/// # Errors
+/// When the API server refuses or does not answer. Nodes that do not answer are data.
+pub async fn observe(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    status: FlowerClusterStatus,
+) -> Result<Observed, Error> {
+    let mut observed = objects(ctx, cluster, status).await?;
     pinned::note_gone(ctx, &mut observed).await?;
-    observed.auth = auth(ctx, cluster).await?;
     (observed.app, observed.bundle) = app(ctx, cluster).await?;
     if let AppView::Bundle { hash, .. } = &observed.app {
         observed.put_off = ctx.deferral(&cluster.uid, hash);
@@ -68,6 +86,7 @@ pub async fn observe(
         let admin = ctx.connect.connect(tokens);
         let (nodes, locked_out) = nodes(ctx, &admin, cluster, &observed.pods).await;
         observed.nodes = nodes;
+        observed.foreign_addresses = copies::foreign_addresses(cluster, &observed);
         // Those that take them may not be those that lead: nodes take a changed Secret one by one.
         let view = RaftView::of(&cluster.name, cluster.group, &observed);
         if locked_out && view == Err(NoLeader::None) {
@@ -122,7 +141,11 @@ async fn children(
             .owner_references()
             .iter()
             .any(|owner| owner.uid == cluster.uid);
-        if !ours {
+        // Left by `kubectl delete --cascade=orphan` or a restore. Applying it sets the owner.
+        let orphan =
+            live.owner_references().is_empty() && labels::belong_to(live.labels(), &cluster.name);
+        observed.orphans |= orphan;
+        if !ours && !orphan {
             // One that is not wanted is in nobody's way.
             if kind != Kind::PodMonitor || cluster.monitoring.pod_monitor {
                 observed.foreign.push(object);
@@ -165,6 +188,7 @@ async fn pods_and_claims(
             continue;
         }
         observed.pods.insert(ordinal, PodView::of(&pod));
+        observed.pod_objects.insert(ordinal, pod);
     }
     let claims: Api<PersistentVolumeClaim> =
         Api::namespaced(ctx.client.clone(), &cluster.namespace);
@@ -209,17 +233,20 @@ async fn add_claims(
     Ok(())
 }
 
-async fn auth(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<AuthView, Error> {
+async fn secret(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<Option<Secret>, Error> {
     let secrets: Api<Secret> = Api::namespaced(ctx.client.clone(), &cluster.namespace);
-    let secret = secrets
+    secrets
         .get_opt(&cluster.auth_secret)
         .await
         .map_err(Error::kube(
             "reading",
             format!("Secret {}", cluster.auth_secret),
-        ))?;
+        ))
+}
+
+fn auth(secret: Option<&Secret>) -> AuthView {
     let Some(secret) = secret else {
-        return Ok(AuthView::Missing);
+        return AuthView::Missing;
     };
     let tokens = |key: &str| {
         let bytes = secret.data.as_ref().and_then(|data| data.get(key));
@@ -228,10 +255,10 @@ async fn auth(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<AuthView, Error> 
     };
     for key in ["client", "admin", "peer"] {
         if let Err(why) = tokens(key) {
-            return Ok(AuthView::Invalid(format!("its key '{key}' {why}")));
+            return AuthView::Invalid(format!("key '{key}' {why}"));
         }
     }
-    Ok(AuthView::Present(tokens("admin").unwrap_or_default()))
+    AuthView::Present(tokens("admin").unwrap_or_default())
 }
 
 async fn app(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<(AppView, Option<String>), Error> {

@@ -12,7 +12,7 @@ use k8s_openapi::{
         apps::v1::StatefulSet,
         core::v1::{ContainerStatus, PersistentVolumeClaim, Pod},
     },
-    apimachinery::pkg::apis::meta::v1::OwnerReference,
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
     jiff::Timestamp,
 };
 use serde_json::Value;
@@ -31,6 +31,16 @@ pub struct Observed {
     pub statefulset: Option<StatefulSet>,
     /// Objects of our names that belong to somebody else.
     pub foreign: Vec<String>,
+    /// Some object carries this cluster's labels but has no owner, and is to be adopted.
+    pub orphans: bool,
+    /// Metadata of the token Secret, if the operator generated it.
+    pub generated_secret: Option<ObjectMeta>,
+    /// The admission error that keeps a missing pod from being created.
+    pub pod_rejected: Option<String>,
+    /// Nodes whose Raft configuration has an address outside this FlowerCluster, and that address.
+    pub foreign_addresses: BTreeMap<Ordinal, String>,
+    /// The complete objects behind `pods`.
+    pub pod_objects: BTreeMap<Ordinal, Pod>,
     /// Pods by ordinal.
     pub pods: BTreeMap<Ordinal, PodView>,
     /// Volume claims by ordinal.
@@ -66,7 +76,7 @@ pub struct PodView {
     pub started: bool,
     /// Its container runs now.
     pub running: bool,
-    /// Ready, by the kubelet's probes.
+    /// Passes its readiness probe on a Kubernetes node that is still alive.
     pub ready: bool,
     /// On its way out.
     pub terminating: bool,
@@ -78,6 +88,10 @@ pub struct PodView {
     pub restarted_at: Option<String>,
     /// Role label.
     pub role: Option<String>,
+    /// Kubernetes node that it is scheduled on.
+    pub host: Option<String>,
+    /// When its container last ended, if that was an OOM kill.
+    pub oom_killed: Option<Timestamp>,
 }
 
 /// A volume claim.
@@ -96,6 +110,10 @@ pub struct ClaimView {
     pub created: Option<Timestamp>,
     /// Owners.
     pub owners: Vec<OwnerReference>,
+    /// Capacity of the bound volume.
+    pub capacity: Option<String>,
+    /// Complete metadata.
+    pub metadata: ObjectMeta,
 }
 
 /// A node, as far as it can be known.
@@ -185,7 +203,9 @@ impl PodView {
                         .is_some_and(|s| s.running.is_some() || s.terminated.is_some())
             }),
             running: state.is_some_and(|state| state.running.is_some()),
-            ready: container.is_some_and(|one| one.ready),
+            ready: container.is_some_and(|one| one.ready) && !marked_unready(pod),
+            host: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+            oom_killed: container.and_then(oom_killed),
             terminating: pod.metadata.deletion_timestamp.is_some(),
             waiting: waiting(pod, container),
             template_hash: annotation(labels::TEMPLATE_HASH),
@@ -201,6 +221,27 @@ impl PodView {
     pub fn serves(&self) -> bool {
         self.ready && !self.terminating
     }
+}
+
+/// When a Kubernetes node dies, only its pods' Ready conditions change, not their container statuses.
+fn marked_unready(pod: &Pod) -> bool {
+    let mut conditions = pod
+        .status
+        .iter()
+        .flat_map(|status| status.conditions.iter().flatten());
+    conditions.any(|one| one.type_ == "Ready" && one.status != "True")
+}
+
+fn oom_killed(container: &ContainerStatus) -> Option<Timestamp> {
+    container
+        .state
+        .iter()
+        .chain(&container.last_state)
+        .filter_map(|state| state.terminated.as_ref())
+        .find(|ended| ended.reason.as_deref() == Some("OOMKilled"))?
+        .finished_at
+        .as_ref()
+        .map(|time| time.0)
 }
 
 /// Why a pod does not run: what the kubelet says of its container, with how the last one ended,
@@ -260,6 +301,12 @@ impl ClaimView {
                 .and(claim.spec.as_ref())
                 .and_then(|spec| spec.volume_name.clone()),
             gone_with: None,
+            capacity: claim
+                .status
+                .as_ref()
+                .and_then(|status| status.capacity.as_ref()?.get("storage"))
+                .map(|size| size.0.clone()),
+            metadata: claim.metadata.clone(),
             terminating: claim.metadata.deletion_timestamp.is_some(),
             created: claim
                 .metadata
@@ -304,9 +351,10 @@ impl Observed {
         let known = self.group(group).map_or(0, |one| one.recoveries);
         u32::try_from(known).unwrap_or(0)
     }
-    /// Cluster ids found on volumes.
+    /// Cluster ids found on volumes other than copies.
     pub fn clusters_on_volumes(&self) -> BTreeSet<&ClusterId> {
         self.reports()
+            .filter(|(_, report)| report.identity.copy.is_none())
             .filter_map(|(_, report)| report.identity.cluster.as_ref())
             .collect()
     }

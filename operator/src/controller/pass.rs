@@ -5,7 +5,7 @@ use kube::Api;
 
 use super::{
     act::{self, Acted, Stage},
-    apply, build, observe,
+    admission, apply, build, deletion, metadata, observe,
     observed::{AppView, Observed},
     plan::{self, Facts, Hold, Plan, Requeue, Step},
     raft_view::RaftView,
@@ -56,16 +56,40 @@ pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
     let Some(object) = read(ctx, cached).await? else {
         return Ok(End::Gone);
     };
+    if object.metadata.deletion_timestamp.is_some() {
+        return deletion::finalize(ctx, &object).await;
+    }
     let old = object.status.clone().unwrap_or_default();
     let cluster = match validate::validate(&object, &ctx.settings.default_image) {
         Ok(cluster) => cluster,
         Err(refusal) => return refuse(ctx, object, &old, refusal).await,
     };
     let mut observed = observe::observe(ctx, &cluster, old.clone()).await?;
-    let cluster = keep_image(&object, cluster, &observed);
+    let mut cluster = keep_image(&object, cluster, &observed);
     if let Err(refusal) = validate::validate_against(&cluster, observed.statefulset.as_ref()) {
         return refuse(ctx, object, &old, refusal).await;
     }
+    // An orphaning deletion may have begun since the object was read. Adopting for a deleted
+    // owner would hand the objects to the garbage collector.
+    if observed.orphans && read(ctx, cached).await?.as_ref() != Some(&object) {
+        return Ok(End::Stepped);
+    }
+    for (key, value) in ctx.settings.pod_monitor_labels.iter().cloned() {
+        cluster.monitoring.labels.entry(key).or_insert(value);
+    }
+    cluster.equivalent_template = build::statefulset::equivalent_template(&cluster, &observed);
+    observed.pod_rejected = admission::missing_pod(ctx, &cluster, &observed).await?;
+    converge(ctx, object, &old, cluster, observed).await
+}
+
+/// Plans, applies, takes at most one step, and writes the status.
+async fn converge(
+    ctx: &Ctx,
+    mut object: FlowerCluster,
+    old: &FlowerClusterStatus,
+    cluster: ValidatedCluster,
+    mut observed: Observed,
+) -> Result<End, Error> {
     let template_hash = build::statefulset::template_hash(&cluster);
     let planned = |observed: &Observed| {
         plan::plan(Facts {
@@ -75,6 +99,9 @@ pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
         })
     };
     let mut plan = planned(&observed);
+    if plan.apply {
+        plan.also(objection(deletion::protect(ctx, &mut object).await)?);
+    }
     let view = RaftView::of(&cluster.name, cluster.group, &observed).ok();
     let Written { unapplied, unkept } =
         write_objects(ctx, &cluster, &observed, view.as_ref(), &plan).await?;
@@ -114,9 +141,8 @@ pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
         acted: &acted,
         now: (ctx.now)(),
     };
-    let status = status::compute(&observed.status, &inputs);
-    ctx.metrics.cluster(&cluster, &inputs);
-    tell(ctx, &object, &old, &status).await;
+    let status = report(ctx, &object, &inputs).await;
+    tell(ctx, &object, old, &status).await;
     save(ctx, object, status).await?;
     match unapplied {
         // Told; tried again after a backoff.
@@ -134,7 +160,7 @@ fn newest(object: FlowerCluster, acted: &Acted, observed: &mut Observed) -> Flow
     saved.as_ref().clone()
 }
 
-/// The object as it is now; nothing, and nothing kept of it, when it is gone or going.
+/// Reads the live object. Drops its in-memory state if it is deleted or being deleted.
 async fn read(ctx: &Ctx, cached: &ObjectMeta) -> Result<Option<FlowerCluster>, Error> {
     let namespace = cached.namespace.as_deref();
     let namespace = namespace.ok_or(Error::Incomplete("a namespace"))?;
@@ -144,8 +170,10 @@ async fn read(ctx: &Ctx, cached: &ObjectMeta) -> Result<Option<FlowerCluster>, E
         "reading",
         format!("FlowerCluster {namespace}/{name}"),
     ))?;
-    let object = object.filter(|one| one.metadata.deletion_timestamp.is_none());
-    if object.is_none() {
+    if object
+        .as_ref()
+        .is_none_or(|one| one.metadata.deletion_timestamp.is_some())
+    {
         ctx.forget(cached.uid.as_deref().unwrap_or_default());
         ctx.metrics.forget(namespace, name);
     }
@@ -235,7 +263,8 @@ async fn write_objects(
     }
     let owned = objection(owned)?;
     let pruned = objection(apply::prune(ctx, cluster, observed, &manifests).await)?;
-    written.unkept = written.unkept.or(owned).or(pruned);
+    let labelled = objection(metadata::sync(ctx, cluster, observed).await)?;
+    written.unkept = written.unkept.or(owned).or(pruned).or(labelled);
     Ok(written)
 }
 
@@ -291,8 +320,32 @@ async fn watch(
         acted: &Acted::Nothing,
         now: (ctx.now)(),
     };
-    ctx.metrics.cluster(&cluster, &inputs);
-    Ok(Some(status::compute(&observed.status, &inputs)))
+    Ok(Some(report(ctx, object, &inputs).await))
+}
+
+/// Computes the status, updates the metrics, and publishes warnings about new risks.
+async fn report(ctx: &Ctx, object: &FlowerCluster, inputs: &Inputs<'_>) -> FlowerClusterStatus {
+    let old = &inputs.observed.status;
+    let status = status::compute(old, inputs);
+    ctx.metrics.cluster(inputs.cluster, inputs);
+    ctx.metrics.oom_kills(inputs.cluster, status.oom_kills);
+    for pod in status::new_oom_kills(inputs) {
+        let message = format!("pod {pod} was OOM-killed; raise spec.resources.limits.memory");
+        ctx.events
+            .warning(object, Reason::OOMKilled, &message)
+            .await;
+    }
+    for reason in [Reason::StorageFull, Reason::VotersColocated] {
+        if !old.conditions.iter().any(|one| one.reason == reason.name())
+            && let Some(new) = status
+                .conditions
+                .iter()
+                .find(|one| one.reason == reason.name())
+        {
+            ctx.events.warning(object, reason, &new.message).await;
+        }
+    }
+    status
 }
 
 /// Events when the reason to wait, or what keeps the application, is another than before.

@@ -12,6 +12,7 @@ use super::{
 use crate::{conditions::Reason, names::Ordinal};
 
 pub mod bootstrap;
+pub mod copies;
 pub mod membership;
 pub mod recovery;
 pub mod rollout;
@@ -176,6 +177,11 @@ fn concerns<'a>(
 ) -> Vec<Box<dyn FnOnce() -> Verdict + 'a>> {
     let mut all: Vec<Box<dyn FnOnce() -> Verdict + 'a>> = vec![
         Box::new(move || auth(facts)),
+        Box::new(move || admission(facts)),
+        Box::new(move || match view {
+            Ok(_) => Verdict::Pass,
+            Err(_) => copies::fork(facts),
+        }),
         Box::new(move || bootstrap::identity(facts)),
     ];
     match view {
@@ -244,6 +250,13 @@ fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Hold> {
             ),
         )
     })
+}
+
+fn admission(facts: Facts<'_>) -> Verdict {
+    match &facts.observed.pod_rejected {
+        Some(why) => Verdict::Wait(Hold::new(Reason::PodRejected, why)),
+        None => Verdict::Pass,
+    }
 }
 
 fn auth(facts: Facts<'_>) -> Verdict {

@@ -81,6 +81,10 @@ impl RaftView {
     /// When there is none, or two in one term.
     pub fn of(name: &ClusterName, group: GroupId, observed: &Observed) -> Result<Self, NoLeader> {
         let (leader_ordinal, report) = leader(group, observed)?;
+        // Any call to such a leader could be replicated to the cluster that it was copied from.
+        if observed.foreign_addresses.contains_key(&leader_ordinal) {
+            return Err(NoLeader::None);
+        }
         let (Some(leader), Some(configuration)) =
             (report.identity.member, report.configuration.clone())
         else {

@@ -13,11 +13,12 @@ use super::{
     act::Acted,
     footprint, health,
     observed::{AppView, NodeView, Observed},
-    plan::{Hold, Plan, Step},
+    plan::{Hold, Plan, Step, copies},
     raft_view::RaftView,
     validate::{Refusal, ValidatedCluster},
 };
 use crate::{
+    amount,
     conditions::{self, Reason, Type, Wanted},
     context::Ctx,
     crd::{
@@ -58,6 +59,14 @@ pub fn compute(old: &FlowerClusterStatus, inputs: &Inputs<'_>) -> FlowerClusterS
     status.selector = Some(labels::text(&labels::selector(&cluster.name)));
     status.replicas = count(observed.pods.len());
     status.ready_replicas = count(observed.pods.values().filter(|pod| pod.serves()).count());
+    let capacities = observed
+        .claims
+        .values()
+        .filter_map(|claim| claim.capacity.clone());
+    status.storage = capacities.min_by_key(|size| amount::milli(size));
+    status.oom_kills = old
+        .oom_kills
+        .saturating_add(count(new_oom_kills(inputs).len()));
     status.group_count = 1;
     status.groups = vec![group(old, inputs)];
     status.leaders = inputs
@@ -160,6 +169,7 @@ fn group(old: &FlowerClusterStatus, inputs: &Inputs<'_>) -> GroupStatus {
         .view
         .map(|view| cluster.name.pod(cluster.group, view.leader_ordinal));
     group.members = members(inputs);
+    group.fork = copies::fork_status(cluster, inputs.observed, inputs.view.is_some());
     group
 }
 
@@ -182,6 +192,11 @@ fn member(inputs: &Inputs<'_>, ordinal: Ordinal) -> MemberStatus {
     let said = report.and_then(|report| report.identity.member);
     let configured = inputs.view.and_then(|view| view.member_at(ordinal, said));
     let id = said.or(configured);
+    let oom_killed = inputs
+        .observed
+        .pods
+        .get(&ordinal)
+        .and_then(|pod| pod.oom_killed);
     let state = match (inputs.observed.nodes.get(&ordinal), report) {
         (_, Some(report)) => match report.identity.lifecycle {
             Lifecycle::Uninitialized => MemberState::Uninitialized,
@@ -203,7 +218,29 @@ fn member(inputs: &Inputs<'_>, ordinal: Ordinal) -> MemberStatus {
             _ => false,
         },
         version: report.map(|report| report.identity.version.clone()),
+        last_oom_kill: oom_killed
+            .max(recorded_oom_kill(inputs, ordinal))
+            .map(|at| at.to_string()),
     }
+}
+
+fn recorded_oom_kill(inputs: &Inputs<'_>, ordinal: Ordinal) -> Option<Timestamp> {
+    let cluster = inputs.cluster;
+    let pod = cluster.name.pod(cluster.group, ordinal);
+    let members = &inputs.observed.group(cluster.group)?.members;
+    let member = members.iter().find(|member| member.pod == pod)?;
+    member.last_oom_kill.as_ref()?.parse().ok()
+}
+
+/// Pods with an OOM kill that the saved status has not counted yet.
+pub(super) fn new_oom_kills(inputs: &Inputs<'_>) -> Vec<String> {
+    inputs
+        .observed
+        .pods
+        .iter()
+        .filter(|(ordinal, pod)| pod.oom_killed > recorded_oom_kill(inputs, **ordinal))
+        .map(|(ordinal, _)| inputs.cluster.name.pod(inputs.cluster.group, *ordinal))
+        .collect()
 }
 
 fn role(inputs: &Inputs<'_>, said: Option<Role>, id: Option<MemberId>) -> &'static str {

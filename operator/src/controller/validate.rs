@@ -15,6 +15,7 @@ use k8s_openapi::{
 };
 use kube::ResourceExt;
 
+use super::metadata::Common;
 use crate::{
     amount::{self, Amount},
     conditions::Reason,
@@ -22,6 +23,7 @@ use crate::{
         self, App, FlowerCluster, FlowerClusterSpec, Monitoring, Pod, Service, WhenDeleted,
         pod::{OPERATOR_ENV, is_object_name},
     },
+    labels,
     names::{CLAIM_TEMPLATE, ClusterName},
 };
 
@@ -29,6 +31,8 @@ mod memory;
 
 /// Smallest volume that can be worked with: the reserve, the log and some data.
 const MIN_VOLUME_BYTES: u64 = 128 * MIB;
+/// Largest volume, 1 PiB. Anything above it is taken for a mistyped unit.
+const MAX_VOLUME_BYTES: u64 = 1 << 50;
 
 /// A spec that can be carried out.
 #[derive(Debug, Clone, PartialEq)]
@@ -83,6 +87,12 @@ pub struct ValidatedCluster {
     pub when_deleted: WhenDeleted,
     /// Stop acting.
     pub paused: bool,
+    /// Labels and annotations for every generated object.
+    pub common: Common,
+    /// The fork annotation names this FlowerCluster.
+    pub fork_requested: bool,
+    /// Hash of a live template that differs at most in the spelling of quantities.
+    pub equivalent_template: Option<String>,
 }
 
 impl ValidatedCluster {
@@ -192,6 +202,9 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         pod: spec.pod.clone(),
         when_deleted: spec.volume_claims.when_deleted,
         paused: spec.paused,
+        common: common(spec, &name)?,
+        fork_requested: fork_requested(object),
+        equivalent_template: None,
         name,
     })
 }
@@ -263,7 +276,7 @@ fn check_storage(size: &Amount) -> Result<(), Refusal> {
             Reason::QuantityInvalid,
             format!("spec.storage.size is '{size}', which is no quantity such as 10Gi"),
         ),
-        Some(bytes) if bytes < MIN_VOLUME_BYTES => refuse(
+        Some(bytes) if !(MIN_VOLUME_BYTES..=MAX_VOLUME_BYTES).contains(&bytes) => refuse(
             Reason::QuantityInvalid,
             format!(
                 "spec.storage.size is {size}: the reserve that keeps a full volume mendable and the log need at least {} MiB",
@@ -397,4 +410,32 @@ fn check_pod(pod: &Pod) -> Result<(), Refusal> {
         );
     }
     Ok(())
+}
+
+/// The value must name the object, so that a copy of an annotated object does not fork itself.
+fn fork_requested(object: &FlowerCluster) -> bool {
+    let namespace = object.namespace().unwrap_or_default();
+    object.annotations().get(labels::FORK) == Some(&format!("{namespace}/{}", object.name_any()))
+}
+
+fn common(spec: &FlowerClusterSpec, name: &ClusterName) -> Result<Common, Refusal> {
+    let own = labels::object(name);
+    let prefixed = |key: &&String| key.starts_with("flowerdb.dev/");
+    let label = spec
+        .common_labels
+        .keys()
+        .find(|key| prefixed(key) || own.contains_key(*key));
+    let annotation = spec.common_annotations.keys().find(prefixed);
+    for (field, key) in [("commonLabels", label), ("commonAnnotations", annotation)] {
+        if let Some(key) = key {
+            return refuse(
+                Reason::LabelsReserved,
+                format!("spec.{field} contains '{key}', which is reserved for the operator"),
+            );
+        }
+    }
+    Ok(Common {
+        labels: spec.common_labels.clone(),
+        annotations: spec.common_annotations.clone(),
+    })
 }

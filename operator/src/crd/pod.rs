@@ -40,9 +40,11 @@ pub struct LocalReference {
 pub struct Resources {
     /// What is reserved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "crate::amount::resource_list")]
     pub requests: BTreeMap<String, Amount>,
     /// What may be used. `memory` is split into the caches.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "crate::amount::resource_list")]
     pub limits: BTreeMap<String, Amount>,
 }
 
@@ -90,6 +92,10 @@ pub struct Pod {
     /// How pods are spread over zones and nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topology_spread_constraints: Vec<core::TopologySpreadConstraint>,
+    /// User and group IDs of the pods. If absent, all three are 65532. If present, only the
+    /// listed IDs are set: use `{}` where the platform assigns them, as OpenShift does.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub security_context: Option<SecurityContext>,
     /// Priority class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
@@ -126,3 +132,21 @@ pub const OPERATOR_ENV: [&str; 19] = [
     "FLOWER_ADMIN_PORT",
     "FLOWER_MEMORY_LIMIT_BYTES",
 ];
+
+/// User and group IDs of the pods.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SecurityContext {
+    /// User ID of the process. Must not be root.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub run_as_user: Option<i32>,
+    /// Primary group ID of the process.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub run_as_group: Option<i32>,
+    /// Group that owns the data volume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0))]
+    pub fs_group: Option<i32>,
+}

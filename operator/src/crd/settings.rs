@@ -14,7 +14,7 @@ use crate::amount::Amount;
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
-    validation = Rule::new("self.size == oldSelf.size")
+    validation = Rule::new(format!("{}.compareTo({}) == 0", cel_quantity("self.size"), cel_quantity("oldSelf.size")))
         .message("storage.size cannot be changed yet: volumes do not grow in this version; make a new cluster of the size and move the data"),
     validation = Rule::new("has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)")
         .message("storage.storageClassName cannot be changed: it is fixed when the volumes are made")
@@ -22,11 +22,19 @@ use crate::amount::Amount;
 pub struct Storage {
     /// Size of each volume. Immutable until volumes can grow.
     #[serde(default = "Storage::default_size")]
+    #[x_kube(validation = Rule::new(format!("{0}.compareTo(quantity('128Mi')) >= 0 && {0}.compareTo(quantity('1Pi')) <= 0", cel_quantity("self")))
+        .message("storage.size must be between 128Mi and 1Pi; for mebibytes write Mi, as in 500Mi (500m is half a byte)"))]
     pub size: Amount,
     /// StorageClass; the cluster's default when absent. Immutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
+}
+
+/// CEL that reads an int-or-string field as a quantity. `quantity(string(x))` would exceed the
+/// API server's cost budget, because it cannot bound the result of `string()`.
+fn cel_quantity(field: &str) -> String {
+    format!("({field} == string({field}) ? quantity({field}) : quantity('0').add(int({field})))")
 }
 
 impl Storage {

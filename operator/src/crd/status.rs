@@ -31,6 +31,12 @@ pub struct FlowerClusterStatus {
     /// Pods that are ready.
     #[serde(default)]
     pub ready_replicas: i32,
+    /// Capacity of the smallest bound volume claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<String>,
+    /// Number of OOM kills of database containers that the operator has observed.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub oom_kills: i32,
     /// Selector of the pods, for the scale subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
@@ -97,6 +103,9 @@ pub struct GroupStatus {
     /// uids of the volume claims that the last recovery gave up: each is exchanged for an empty one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub given_up_claims: Vec<String>,
+    /// The fork requested with the `flowerdb.dev/fork` annotation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fork: Option<ForkStatus>,
     /// Pod that leads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
@@ -153,6 +162,9 @@ pub struct MemberStatus {
     /// Version of the program.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// Time of the last observed OOM kill of this pod, in RFC 3339 format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_oom_kill: Option<String>,
 }
 
 /// The application.
@@ -203,4 +215,23 @@ pub struct PlanStatus {
     /// The step, or why nothing is done, for people.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+}
+
+/// A fork of copied volumes, saved before any node is asked to fork.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ForkStatus {
+    /// `NAMESPACE/NAME` of the FlowerCluster that requested the fork.
+    pub target: String,
+    /// ID of the cluster that the volumes were copied from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<ClusterId>,
+    /// Ordinal of the pod whose copy becomes the new cluster.
+    #[schemars(with = "i32", range(min = 0))]
+    pub ordinal: u32,
+    /// Member whose copy becomes the new cluster.
+    pub member: MemberId,
+    /// Whether the new cluster has had a leader.
+    #[serde(default)]
+    pub completed: bool,
 }

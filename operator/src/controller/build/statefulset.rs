@@ -6,7 +6,12 @@ use flower_api::{limits::MIB, ports, sizing::CachePolicy};
 use serde_json::{Map, Value, json};
 
 use super::{CONTAINER, Kind, Manifest, hash, manifest};
-use crate::{controller::validate::ValidatedCluster, labels, names::CLAIM_TEMPLATE};
+use crate::{
+    amount,
+    controller::{metadata::Common, observed::Observed, validate::ValidatedCluster},
+    labels,
+    names::CLAIM_TEMPLATE,
+};
 
 /// User and group of the image.
 const USER: u32 = 65_532;
@@ -15,6 +20,8 @@ const GRACE_SECONDS: u32 = 60;
 /// Milliseconds that a stopping node goes on serving, until nobody routes to it any more.
 const STOP_GRACE_MS: u32 = 5_000;
 
+/// Variable with the pod's namespace. Not `POD_NAMESPACE`, which `spec.pod.env` may define.
+const NAMESPACE_VARIABLE: &str = "POD_OWN_NAMESPACE";
 const DATA_DIR: &str = "/var/lib/flower";
 const AUTH_DIR: &str = "/etc/flower/auth";
 
@@ -48,20 +55,77 @@ pub fn statefulset(cluster: &ValidatedCluster, replicas: u32) -> Manifest {
 
 /// Hash of the template that pods should have.
 pub fn template_hash(cluster: &ValidatedCluster) -> String {
-    hash(&bare_template(cluster))
+    cluster
+        .equivalent_template
+        .clone()
+        .unwrap_or_else(|| hash(&bare_template(cluster)))
 }
 
-/// The template with its hash noted, by which a pod's age is told. What comes after the hash is
-/// for the next pods: a new version of the operator restarts none for it.
-fn template(cluster: &ValidatedCluster) -> Value {
+/// Hash of the template with every resource quantity in one spelling.
+fn value_hash(cluster: &ValidatedCluster) -> String {
+    let mut cluster = cluster.clone();
+    let resources = &mut cluster.resources;
+    for (_, quantity) in resources
+        .requests
+        .iter_mut()
+        .chain(&mut resources.limits)
+        .flatten()
+    {
+        if let Some(milli) = amount::milli(&quantity.0) {
+            quantity.0 = format!("{milli}m");
+        }
+    }
+    hash(&bare_template(&cluster))
+}
+
+/// The hash of a live template or pod that equals the wanted template by value. Reusing it
+/// avoids a restart when `0.5Gi` becomes `512Mi`.
+pub fn equivalent_template(cluster: &ValidatedCluster, observed: &Observed) -> Option<String> {
+    let wanted = value_hash(cluster);
+    let template = observed
+        .statefulset
+        .iter()
+        .filter_map(|set| set.spec.as_ref()?.template.metadata.as_ref());
+    template
+        .chain(observed.pod_objects.values().map(|pod| &pod.metadata))
+        .filter_map(|metadata| metadata.annotations.as_ref())
+        .find(|annotations| annotations.get(labels::VALUE_HASH) == Some(&wanted))?
+        .get(labels::TEMPLATE_HASH)
+        .cloned()
+}
+
+/// The complete pod template. Additions made here are not hashed: they reach a pod when it is
+/// next recreated, so upgrading or rolling back the operator restarts nothing.
+pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
     let mut template = bare_template(cluster);
-    let hash = hash(&template);
-    template["metadata"]["annotations"][labels::TEMPLATE_HASH] = json!(hash);
-    // What a node that cannot start wrote last: it stands in the conditions of the cluster.
-    template["spec"]["containers"][0]["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
+    Common::for_pods(cluster).fill(&mut template["metadata"]);
+    let annotations = &mut template["metadata"]["annotations"];
+    annotations[labels::TEMPLATE_HASH] = json!(template_hash(cluster));
+    annotations[labels::VALUE_HASH] = json!(value_hash(cluster));
+    let default_container = &mut annotations["kubectl.kubernetes.io/default-container"];
+    if default_container.is_null() {
+        *default_container = json!(CONTAINER);
+    }
+    if cluster.pod.topology_spread_constraints.is_empty() {
+        template["spec"]["topologySpreadConstraints"] = json!([{
+            "maxSkew": 1,
+            "topologyKey": "topology.kubernetes.io/zone",
+            "whenUnsatisfiable": "ScheduleAnyway",
+            "labelSelector": { "matchLabels": labels::group_selector(&cluster.name, cluster.group) },
+        }]);
+    }
+    let container = &mut template["spec"]["containers"][0];
+    // Lets the conditions quote the last log line of a node that cannot start.
+    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
+    // A pod restored into another namespace must advertise that namespace, or its node could
+    // not tell that its volume is a copy.
+    let mut variables = vec![field_variable(NAMESPACE_VARIABLE, "metadata.namespace")];
+    variables.extend(env(cluster, &format!("$({NAMESPACE_VARIABLE})")));
+    container["env"] = json!(variables);
     template
 }
 
+/// The hashed part of the template. For a given spec it must not change between releases.
 fn bare_template(cluster: &ValidatedCluster) -> Value {
     let mut all = cluster.pod.labels.clone();
     all.extend(labels::group_object(&cluster.name, cluster.group));
@@ -97,14 +161,7 @@ fn pod_spec(cluster: &ValidatedCluster) -> Value {
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": GRACE_SECONDS,
-        "securityContext": {
-            "runAsNonRoot": true,
-            "runAsUser": USER,
-            "runAsGroup": USER,
-            "fsGroup": USER,
-            "fsGroupChangePolicy": "OnRootMismatch",
-            "seccompProfile": { "type": "RuntimeDefault" },
-        },
+        "securityContext": security_context(cluster),
         "affinity": pod.affinity.as_ref().map_or_else(|| spread(cluster), |given| json!(given)),
         "containers": [container(cluster)],
         "volumes": [
@@ -167,7 +224,7 @@ fn container(cluster: &ValidatedCluster) -> Value {
         "image": cluster.image,
         "imagePullPolicy": cluster.pull_policy,
         "args": ["serve"],
-        "env": env(cluster),
+        "env": env(cluster, &cluster.namespace),
         "ports": [
             port("client", ports::CLIENT),
             port("peer", ports::PEER),
@@ -199,16 +256,35 @@ fn container(cluster: &ValidatedCluster) -> Value {
     })
 }
 
-fn env(cluster: &ValidatedCluster) -> Vec<Value> {
+fn security_context(cluster: &ValidatedCluster) -> Value {
+    let (mut context, policy) = match &cluster.pod.security_context {
+        // `Always` keeps existing files writable when only the user changes.
+        Some(ids) => (json!(ids), "Always"),
+        None => (
+            json!({ "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER }),
+            "OnRootMismatch",
+        ),
+    };
+    context["runAsNonRoot"] = json!(true);
+    context["fsGroupChangePolicy"] = json!(policy);
+    context["seccompProfile"] = json!({ "type": "RuntimeDefault" });
+    context
+}
+
+fn field_variable(name: &str, path: &str) -> Value {
+    json!({ "name": name, "valueFrom": { "fieldRef": { "apiVersion": "v1", "fieldPath": path } } })
+}
+
+fn env(cluster: &ValidatedCluster, namespace: &str) -> Vec<Value> {
     let var = |name: &str, value: String| json!({ "name": name, "value": value });
     let advertise = format!(
         "$(POD_NAME).{}.{}.svc:{}",
         cluster.name.peers(cluster.group),
-        cluster.namespace,
+        namespace,
         ports::PEER
     );
     let mut all = vec![
-        json!({ "name": "POD_NAME", "valueFrom": { "fieldRef": { "apiVersion": "v1", "fieldPath": "metadata.name" } } }),
+        field_variable("POD_NAME", "metadata.name"),
         var("FLOWER_DATA", DATA_DIR.to_owned()),
         var("FLOWER_NAME", "$(POD_NAME)".to_owned()),
         var("FLOWER_GROUP", cluster.group.to_string()),

@@ -3,7 +3,7 @@
 
 use flower_api::{ids::ClusterId, report::Lifecycle};
 
-use super::{Facts, Hold, Step, Verdict};
+use super::{Facts, Hold, Step, Verdict, copies};
 use crate::{
     conditions::Reason,
     controller::{observed::NodeView, raft_view::NoLeader},
@@ -58,7 +58,8 @@ pub fn identity(facts: Facts<'_>) -> Verdict {
 fn foreign(facts: Facts<'_>, ours: &ClusterId) -> Option<(Ordinal, ClusterId)> {
     facts.observed.reports().find_map(|(ordinal, report)| {
         let cluster = report.identity.cluster.as_ref()?;
-        (cluster != ours).then(|| (ordinal, cluster.clone()))
+        (cluster != ours && !copies::is_replaceable(facts, report))
+            .then(|| (ordinal, cluster.clone()))
     })
 }
 

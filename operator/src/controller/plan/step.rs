@@ -30,6 +30,24 @@ pub enum Step {
         /// uids.
         claims: Vec<String>,
     },
+    /// Generate a cluster id and save it with the copy that is to be forked.
+    SaveFork {
+        /// Pod with the most complete copy.
+        ordinal: Ordinal,
+        /// Its member id.
+        member: MemberId,
+        /// Cluster that the volumes were copied from.
+        source: Option<ClusterId>,
+    },
+    /// Turn the saved copy into the only member of the new cluster.
+    Fork {
+        /// Its pod.
+        ordinal: Ordinal,
+        /// Its id.
+        member: MemberId,
+        /// Saved cluster id.
+        cluster: ClusterId,
+    },
     /// Make the saved first member.
     Bootstrap {
         /// Saved cluster id.
@@ -108,6 +126,8 @@ impl Step {
     pub fn name(&self) -> &'static str {
         match self {
             Self::None => "none",
+            Self::SaveFork { .. } => "save-fork",
+            Self::Fork { .. } => "fork",
             Self::SaveIdentity { .. } => "save-identity",
             Self::Adopt { .. } => "adopt",
             Self::SaveRecovery { .. } => "save-recovery",
@@ -125,7 +145,9 @@ impl Step {
         }
     }
     /// All words of `name`, for metrics that start at 0.
-    pub const NAMES: [&'static str; 14] = [
+    pub const NAMES: [&'static str; 16] = [
+        "save-fork",
+        "fork",
         "save-identity",
         "adopt",
         "save-recovery",
@@ -150,6 +172,12 @@ impl fmt::Display for Step {
             Self::SaveIdentity { first } => {
                 write!(f, "save a new cluster id with first member {first}")
             }
+            Self::SaveFork { member, .. } => {
+                write!(f, "save a new cluster id for a fork of member {member}")
+            }
+            Self::Fork {
+                ordinal, cluster, ..
+            } => write!(f, "fork the copy in pod {ordinal} as cluster {cluster}"),
             Self::Adopt { cluster } => write!(f, "adopt cluster {cluster} from the volumes"),
             Self::SaveRecovery { number, claims } => write!(
                 f,

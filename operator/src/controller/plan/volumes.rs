@@ -3,7 +3,7 @@
 
 use flower_api::report::{ConfigVersion, Lifecycle};
 
-use super::{Facts, Hold, Step, Verdict, membership, recovery};
+use super::{Facts, Hold, Step, Verdict, copies, membership, recovery};
 use crate::{conditions::Reason, controller::raft_view::RaftView, names::Ordinal};
 
 /// Gives a wanted pod an empty volume when the member on its volume can never take part
@@ -65,6 +65,10 @@ fn useless(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<&'stat
         return membership::gone_with_its_node(facts, ordinal);
     };
     let identity = &report.identity;
+    if identity.copy.is_some() {
+        return (view.quorum() && copies::is_replaceable(facts, report))
+            .then_some("it is a copy of data that the group already has");
+    }
     match identity.lifecycle {
         // Its member was removed before, or it never was one. Not while the others could
         // turn out to need what might be rescued from it.

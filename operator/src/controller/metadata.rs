@@ -1,0 +1,147 @@
+//! Common labels and annotations. Applied objects get them through their manifests. Pods, claims
+//! and the Secret are patched in place, and record the patched keys so that they can be removed.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
+};
+use serde_json::{Map, Value, json};
+
+use super::{apply, observed::Observed, validate::ValidatedCluster};
+use crate::{context::Ctx, error::Error, labels};
+
+type Pairs = BTreeMap<String, String>;
+
+/// Annotations that list the keys last taken from the spec, separated by commas.
+const LABEL_KEYS: &str = "flowerdb.dev/common-labels";
+const ANNOTATION_KEYS: &str = "flowerdb.dev/common-annotations";
+
+/// `spec.commonLabels` and `spec.commonAnnotations`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Common {
+    /// Labels.
+    pub labels: Pairs,
+    /// Annotations.
+    pub annotations: Pairs,
+}
+
+impl Common {
+    /// The entries for pods, where `spec.pod` takes precedence.
+    pub(super) fn for_pods(cluster: &ValidatedCluster) -> Self {
+        let (mut common, pod) = (cluster.common.clone(), &cluster.pod);
+        common.labels.retain(|key, _| !pod.labels.contains_key(key));
+        common
+            .annotations
+            .retain(|key, _| !pod.annotations.contains_key(key));
+        common.tracked()
+    }
+
+    /// Adds the annotations that list the keys.
+    pub(super) fn tracked(&self) -> Self {
+        let mut tracked = self.clone();
+        for (list, pairs) in [
+            (LABEL_KEYS, &self.labels),
+            (ANNOTATION_KEYS, &self.annotations),
+        ] {
+            if !pairs.is_empty() {
+                let keys: Vec<&str> = pairs.keys().map(String::as_str).collect();
+                tracked.annotations.insert(list.to_owned(), keys.join(","));
+            }
+        }
+        tracked
+    }
+
+    /// Adds the entries that `metadata` does not set itself.
+    pub(super) fn fill(&self, metadata: &mut Value) {
+        for (field, pairs) in [("labels", &self.labels), ("annotations", &self.annotations)] {
+            for (key, value) in pairs {
+                if metadata[field][key].is_null() {
+                    metadata[field][key] = json!(value);
+                }
+            }
+        }
+    }
+
+    /// The merge patch that brings `live` up to date, if it needs one.
+    fn changes(&self, live: &ObjectMeta) -> Option<Value> {
+        let listed = |list: &str| {
+            let keys = live.annotations.as_ref().and_then(|all| all.get(list));
+            keys.into_iter().flat_map(|keys| keys.split(','))
+        };
+        let labels = difference(&self.labels, live.labels.as_ref(), listed(LABEL_KEYS));
+        let managed = listed(ANNOTATION_KEYS).chain([LABEL_KEYS, ANNOTATION_KEYS]);
+        let annotations = difference(&self.annotations, live.annotations.as_ref(), managed);
+        (!labels.is_empty() || !annotations.is_empty())
+            .then(|| json!({ "labels": labels, "annotations": annotations }))
+    }
+}
+
+fn difference<'a>(
+    wanted: &'a Pairs,
+    live: Option<&Pairs>,
+    managed: impl Iterator<Item = &'a str>,
+) -> Map<String, Value> {
+    managed
+        .chain(wanted.keys().map(String::as_str))
+        .filter(|key| wanted.get(*key) != live.and_then(|live| live.get(*key)))
+        .map(|key| (key.to_owned(), json!(wanted.get(key))))
+        .collect()
+}
+
+/// Updates pods, claims and the generated Secret. One rejected patch does not stop the others.
+pub(super) async fn sync(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+) -> Result<(), Error> {
+    let (for_pods, common) = (Common::for_pods(cluster), cluster.common.tracked());
+    let pods = observed
+        .pod_objects
+        .values()
+        .map(|pod| ("Pod", &pod.metadata, &for_pods));
+    let claims = observed
+        .claims
+        .values()
+        .map(|claim| ("PersistentVolumeClaim", &claim.metadata, &common));
+    let secret = observed
+        .generated_secret
+        .iter()
+        .map(|live| ("Secret", live, &common));
+    let objects: Vec<_> = pods.chain(claims).chain(secret).collect();
+    let mut rejected = None;
+    for (kind, live, wanted) in objects {
+        if let Some(changes) = wanted.changes(live)
+            && let Err(error) = patch(ctx, cluster, kind, live, changes).await
+        {
+            apply::note(&mut rejected, error)?;
+        }
+    }
+    rejected.map_or(Ok(()), Err)
+}
+
+/// Merges `changes` into the metadata of a core object, unless it was deleted or replaced.
+pub(super) async fn patch(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    kind: &str,
+    live: &ObjectMeta,
+    mut changes: Value,
+) -> Result<(), Error> {
+    let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("", "v1", kind));
+    let api: Api<DynamicObject> =
+        Api::namespaced_with(ctx.client.clone(), &cluster.namespace, &resource);
+    let name = live.name.as_deref().ok_or(Error::Incomplete("a name"))?;
+    changes["uid"] = json!(live.uid);
+    let patch = Patch::Merge(json!({ "metadata": changes }));
+    match api
+        .patch(name, &PatchParams::apply(labels::MANAGER), &patch)
+        .await
+    {
+        Ok(_) => Ok(()),
+        Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+        Err(error) => Err(Error::kube("patching", format!("{kind} {name}"))(error)),
+    }
+}
