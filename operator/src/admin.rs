@@ -83,7 +83,7 @@ impl AdminTransport for HttpAdmin {
                 .unwrap_or_else(|_| {
                     Err(AdminError::Unreachable {
                         endpoint: at.0.clone(),
-                        why: format!("no answer within {} s", limit.as_secs()),
+                        why: format!("no response within {} s", limit.as_secs()),
                     })
                 })?;
             let refused = status == StatusCode::UNAUTHORIZED;
@@ -97,7 +97,7 @@ impl AdminTransport for HttpAdmin {
         }
         answer.ok_or_else(|| AdminError::Garbled {
             endpoint: at.0.clone(),
-            why: "no token to show".to_owned(),
+            why: "no admin token is configured".to_owned(),
         })
     }
 }

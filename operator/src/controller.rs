@@ -181,7 +181,7 @@ async fn reconcile(object: Arc<Watched>, ctx: Arc<Ctx>) -> Result<Action, Error>
 fn words(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
-    text.unwrap_or("it does not say why").to_owned()
+    text.unwrap_or("no reason given").to_owned()
 }
 
 fn action(ctx: &Ctx, end: pass::End) -> Action {
@@ -216,15 +216,15 @@ fn note(
         Ok(_) => health.alive(),
         Err(LoopError::ObjectNotFound(object)) => {
             // Deleted between the event and the pass.
-            tracing::debug!(%object, "the object is gone");
+            tracing::debug!(%object, "the object was deleted");
             let namespace = object.namespace.as_deref().unwrap_or_default();
             ctx.metrics.forget(namespace, &object.name);
         }
         Err(LoopError::ReconcilerFailed(error, object)) => {
             if error.is_conflict() {
-                tracing::debug!(%object, %error, "somebody wrote in between");
+                tracing::debug!(%object, %error, "write conflict; retrying");
             } else {
-                tracing::warn!(%object, %error, category = error.category(), "a pass failed");
+                tracing::warn!(%object, %error, category = error.category(), "reconciliation failed");
             }
             ctx.metrics.error(error.category());
         }
@@ -234,7 +234,7 @@ fn note(
             ctx.metrics.watch_error();
         }
         Err(LoopError::RunnerError(error)) => {
-            tracing::error!(%error, "the loop failed");
+            tracing::error!(%error, "the controller loop failed");
         }
     }
 }

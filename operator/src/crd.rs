@@ -73,55 +73,53 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
 )]
 #[serde(rename_all = "camelCase")]
 pub struct FlowerClusterSpec {
-    /// Voters of the Raft group: 1, 3, 5 or 7.
+    /// Number of voting replicas: 1, 3, 5 or 7.
     #[serde(default = "defaults::replicas")]
     #[schemars(range(min = 1, max = 7))]
     #[x_kube(validation = Rule::new("self in [1, 3, 5, 7]")
-        .message("replicas must be 1, 3, 5 or 7: an even number of voters survives no more failures than one less"))]
+        .message("replicas must be 1, 3, 5 or 7, because an even count adds no fault tolerance"))]
     pub replicas: i32,
 
-    /// Image of the node. By default the last one that was rolled out, at first that of the
-    /// operator's version when the cluster was made. It is recorded in the status: neither
-    /// upgrading the operator nor removing this field restarts a cluster.
+    /// Container image of the database. Defaults to `status.image`, or to the operator's default
+    /// for a new cluster, so neither upgrading the operator nor removing this field restarts pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
 
-    /// When the image is pulled.
+    /// Image pull policy.
     #[serde(default)]
     pub image_pull_policy: PullPolicy,
 
-    /// Secrets to pull the image with.
+    /// Image pull Secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]
     pub image_pull_secrets: Vec<pod::LocalReference>,
 
-    /// Resources of the node's container. `limits.memory` is what the caches are sized
-    /// from; request and limit default to 512Mi.
+    /// Resources of the database container. The memory request and limit default to 512Mi.
     #[serde(default)]
     pub resources: Resources,
 
-    /// The volume of each replica.
+    /// Persistent volume of each replica.
     #[serde(default)]
     pub storage: Storage,
 
-    /// Sizes of the caches.
+    /// Cache sizing.
     #[serde(default)]
     pub cache: Cache,
 
-    /// Snapshots and the log.
+    /// Raft log compaction.
     #[serde(default)]
     pub snapshot: Snapshot,
 
-    /// Stored outcomes of mutations.
+    /// Receipts: the stored mutation results that make retries idempotent.
     #[serde(default)]
     pub receipts: Receipts,
 
-    /// The application to run. Without it, `flower deploy` decides.
+    /// The application to deploy. If absent, deploy with `flower deploy`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<App>,
 
-    /// Tokens of clients, administrators and peers.
+    /// Client, admin and peer tokens.
     #[serde(default)]
     pub auth: Auth,
 
@@ -129,7 +127,7 @@ pub struct FlowerClusterSpec {
     #[serde(default)]
     pub service: Service,
 
-    /// Monitoring objects.
+    /// Prometheus integration.
     #[serde(default)]
     pub monitoring: Monitoring,
 
@@ -147,16 +145,16 @@ pub struct FlowerClusterSpec {
     #[x_kube(validation = Rule::new("self.all(key, !key.startsWith('flowerdb.dev/'))")
         .message("annotations under flowerdb.dev/ are reserved for the operator"))]
     pub common_annotations: BTreeMap<String, String>,
-    /// Additions to the pods.
+    /// Pod template settings.
     #[serde(default)]
     pub pod: Pod,
 
-    /// What becomes of the volumes.
+    /// Retention of volume claims.
     #[serde(default)]
     pub volume_claims: VolumeClaims,
 
-    /// Stop acting: objects and members stay as they are until this is false again. Only
-    /// `volumeClaims.whenDeleted: Retain` is carried out meanwhile.
+    /// Suspends reconciliation. The status is still updated, and `volumeClaims.whenDeleted` still
+    /// applies.
     #[serde(default)]
     pub paused: bool,
 }

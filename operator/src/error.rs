@@ -29,18 +29,16 @@ pub enum Error {
         source: AdminError,
     },
     /// An object that the API server gave us lacks what every object has.
-    #[error("the API server answered an object without {0}")]
+    #[error("the API server returned an object without {0}")]
     Incomplete(&'static str),
     /// A manifest could not be encoded.
     #[error("encoding a manifest: {0}")]
     Encode(#[from] serde_json::Error),
     /// Somebody took a request and never answered it.
-    #[error(
-        "the pass was given up after {0:?}, as the API server or a node did not answer; it is tried again"
-    )]
+    #[error("reconciliation timed out after {0:?} waiting for the API server or a pod; retrying")]
     TimedOut(Duration),
     /// The program has a fault, which this object brings out.
-    #[error("the operator panicked ({0}): this is a fault of the program, please report it")]
+    #[error("the operator panicked ({0}); please report this bug")]
     Panicked(String),
 }
 
@@ -73,7 +71,7 @@ impl Error {
                 source: kube::Error::Api(status),
             } if matches!(status.code, 400..500) && !matches!(status.code, 401 | 409 | 429) => {
                 Some(format!(
-                    "{action} {object} was refused by the API server: {}; mend the field of the spec that it comes from",
+                    "{action} {object} was rejected by the API server: {}; correct the corresponding field of the spec",
                     status.message
                 ))
             }
@@ -90,7 +88,7 @@ impl Error {
                 object,
                 source: kube::Error::Api(status),
             } if !matches!(status.code, 401 | 409) => Some(format!(
-                "{action} {object} failed in the API server: {}; it is tried again",
+                "{action} {object} failed: {}; retrying",
                 status.message
             )),
             _ => None,

@@ -29,7 +29,7 @@ pub fn reach(name: &'static str) {
     debug_assert!(NAMES.contains(&name));
     #[cfg(feature = "failpoints")]
     if std::env::var(VARIABLE).as_deref() == Ok(name) {
-        tracing::error!(failpoint = name, "ending the process at a failpoint");
+        tracing::error!(failpoint = name, "exiting at a failpoint");
         std::process::exit(EXIT_CODE);
     }
 }
@@ -42,7 +42,7 @@ pub fn reach(name: &'static str) {
 pub fn check() -> Result<(), String> {
     match std::env::var(VARIABLE) {
         Ok(name) if !NAMES.contains(&name.as_str()) => Err(format!(
-            "{VARIABLE}='{name}' names no failpoint; there are: {}",
+            "{VARIABLE}='{name}' is not a failpoint; expected one of: {}",
             NAMES.join(", ")
         )),
         _ => Ok(()),

@@ -24,7 +24,7 @@ enum Command {
     Run {
         #[command(flatten)]
         args: run::RunArgs,
-        /// Form of the log lines.
+        /// Log format.
         #[arg(
             long,
             env = "FLOWER_OPERATOR_LOG_FORMAT",
@@ -44,9 +44,9 @@ enum Command {
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 enum LogFormat {
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
-    /// For people.
+    /// Human-readable text.
     Text,
 }
 

@@ -62,12 +62,8 @@ impl Metrics {
     pub fn new() -> Result<Self, prometheus::Error> {
         let cluster = ["namespace", "flower_cluster"];
         let metrics = Self {
-            passes: counters(
-                "passes_total",
-                "Passes over FlowerClusters by how they ended.",
-                &["outcome"],
-            )?,
-            pass_seconds: Histogram::with_opts(seconds("pass", "Duration of a pass."))?,
+            passes: counters("passes_total", "Reconciliations by outcome.", &["outcome"])?,
+            pass_seconds: Histogram::with_opts(seconds("pass", "Duration of a reconciliation."))?,
             steps: counters(
                 "steps_total",
                 "Steps by name and outcome.",
@@ -76,14 +72,17 @@ impl Metrics {
             step_seconds: HistogramVec::new(seconds("step", "Duration of a step."), &["step"])?,
             errors: counters(
                 "errors_total",
-                "Passes that failed, by category.",
+                "Failed reconciliations by category.",
                 &["category"],
             )?,
             watch_errors: IntCounter::with_opts(named(
                 "watch_errors_total",
-                "Watches that failed and were begun anew.",
+                "Kubernetes watches that failed and were restarted.",
             ))?,
-            backoff: gauge("backoff_objects", "FlowerClusters whose last pass failed.")?,
+            backoff: gauge(
+                "backoff_objects",
+                "FlowerClusters whose last reconciliation failed.",
+            )?,
             leader: gauge("is_leader", "1 while this replica holds the Lease.")?,
             members: gauges(
                 "cluster_members",
@@ -92,22 +91,22 @@ impl Metrics {
             )?,
             margin: gauges(
                 "cluster_quorum_margin",
-                "Voters that may still fail before the quorum is lost; -1 when it is lost, absent while that is not known.",
+                "Voters that can fail without losing the quorum; -1 if it is lost, absent if unknown.",
                 &cluster,
             )?,
             stored: gauges(
                 "cluster_stored_bytes",
-                "Key and value bytes stored by the replica that stores most.",
+                "Key and value bytes on the largest replica.",
                 &cluster,
             )?,
             resident: gauges(
                 "cluster_resident_bytes",
-                "Resident sets of all replicas.",
+                "Total resident memory of all replicas; absent if any is unknown.",
                 &cluster,
             )?,
             catching_up: gauges(
                 "cluster_image_remaining_bytes",
-                "Bytes still to be sent to members that receive an image.",
+                "Snapshot bytes remaining to be sent to members.",
                 &cluster,
             )?,
             oom_kills: counters(
@@ -138,7 +137,11 @@ impl Metrics {
         r.register(Box::new(self.resident.clone()))?;
         r.register(Box::new(self.catching_up.clone()))?;
         r.register(Box::new(self.oom_kills.clone()))?;
-        let info = gauges("build_info", "1; the version is a label.", &["version"])?;
+        let info = gauges(
+            "build_info",
+            "Always 1, labelled with the operator version.",
+            &["version"],
+        )?;
         info.with_label_values(&[env!("CARGO_PKG_VERSION")]).set(1);
         r.register(Box::new(info))
     }

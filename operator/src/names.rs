@@ -35,7 +35,7 @@ impl ClusterName {
         let starts = name.starts_with(|c: char| c.is_ascii_lowercase());
         if !starts || name.ends_with('-') || !name.chars().all(ok) {
             return Err(format!(
-                "the name '{name}' is no DNS label: Services are named after it, so use lower-case letters, digits and '-', begin with a letter and do not end with '-'"
+                "the name '{name}' is not a valid DNS label; use lowercase letters, digits and '-', begin with a letter and do not end with '-'"
             ));
         }
         Ok(Self(name.to_owned()))

@@ -42,19 +42,19 @@ pub struct RunArgs {
     /// Namespaces to watch, separated by commas; all when empty.
     #[arg(long, env = "FLOWER_OPERATOR_WATCH_NAMESPACES", value_delimiter = ',')]
     pub watch_namespaces: Vec<String>,
-    /// Namespace of the Lease: the operator's own.
+    /// Namespace of the leader election Lease, normally the operator's own.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub namespace: String,
-    /// Name of the Lease, for which the replicas of one installation compete.
+    /// Name of the leader election Lease.
     #[arg(long, env = "FLOWER_OPERATOR_LEASE", default_value = "flower-operator")]
     pub lease: String,
-    /// Who holds the Lease: unique for each replica.
+    /// Leader election identity; must be unique per replica.
     #[arg(long, env = "POD_NAME", default_value = "flower-operator")]
     pub identity: String,
-    /// Image of clusters that name none.
+    /// Default database image for new clusters without spec.image.
     #[arg(long, env = "FLOWER_OPERATOR_NODE_IMAGE", default_value_t = Settings::default().default_image)]
     pub node_image: String,
-    /// Address of health and metrics.
+    /// Listen address for probes and metrics. The default accepts IPv4 and IPv6.
     #[arg(long, env = "FLOWER_OPERATOR_LISTEN", default_value = "[::]:8080")]
     pub listen: String,
     /// Comma-separated KEY=VALUE labels for every PodMonitor that the operator creates.
@@ -80,7 +80,7 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
     let stop = CancellationToken::new();
     let listener = crate::listen::bind(&args.listen)
         .await
-        .with_context(|| format!("listening at {} (setting --listen)", args.listen))?;
+        .with_context(|| format!("cannot listen on {} (--listen)", args.listen))?;
     let web = tokio::spawn(web::serve(
         listener,
         Arc::clone(&ctx),
@@ -93,8 +93,8 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
     let ended = tokio::select! {
         ended = work => ended,
         ended = web => match ended {
-            Ok(()) => Err(anyhow::anyhow!("the health server ended")),
-            Err(error) => Err(error).context("the health server"),
+            Ok(()) => Err(anyhow::anyhow!("the health server stopped unexpectedly")),
+            Err(error) => Err(error).context("the health server failed"),
         },
         () = terminated(stop.clone()) => {
             // Passes that were running had `DRAIN` to finish.
@@ -109,9 +109,9 @@ pub async fn run(args: RunArgs) -> anyhow::Result<()> {
 /// A client of the API server, none of whose requests waits for ever.
 async fn client() -> anyhow::Result<Client> {
     let config = Config::infer().await.context(
-        "finding the API server: in a pod the service account tells it, elsewhere KUBECONFIG",
+        "cannot find the API server; run in a pod with a service account or set KUBECONFIG",
     )?;
-    patient(config).context("making a client of the API server")
+    patient(config).context("cannot create the Kubernetes client")
 }
 
 /// A client that waits for answers, but not for a server that is gone without a word.
@@ -159,7 +159,7 @@ async fn lead(
     let work = async {
         ctx.metrics.leader(true);
         health.alive();
-        tracing::info!(identity = %args.identity, "holding the lease");
+        tracing::info!(identity = %args.identity, "acquired the lease");
         let controllers = join_all(namespaces.iter().map(|namespace| {
             controller::run(
                 Arc::clone(ctx),
@@ -176,7 +176,7 @@ async fn lead(
     match election.with_lease(work).await {
         // The controllers drained after SIGTERM.
         Some(()) if stop.is_cancelled() => Ok(()),
-        Some(()) => bail!("the controllers ended by themselves"),
+        Some(()) => bail!("the controllers stopped unexpectedly"),
         // Another replica leads; nothing of this process may act any longer.
         None => bail!("the lease was lost"),
     }
@@ -230,8 +230,8 @@ async fn probe(client: &Client, namespaces: &[Option<String>], health: &Health) 
         let asked = api.list_metadata(&params);
         match tokio::time::timeout(PROBE, asked).await {
             Ok(Ok(_)) => health.alive(),
-            Ok(Err(error)) => tracing::warn!(%error, "the API server does not answer"),
-            Err(_) => tracing::warn!("the API server does not answer in time"),
+            Ok(Err(error)) => tracing::warn!(%error, "the API server health check failed"),
+            Err(_) => tracing::warn!("the API server health check timed out"),
         }
     }
 }
@@ -241,7 +241,7 @@ async fn terminated(stop: CancellationToken) {
     let mut term = match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
         Ok(term) => term,
         Err(error) => {
-            tracing::error!(%error, "SIGTERM cannot be received");
+            tracing::error!(%error, "cannot install the SIGTERM handler");
             return std::future::pending().await;
         }
     };

@@ -66,7 +66,7 @@ impl Health {
             Phase::Starting => Some("starting".to_owned()),
             Phase::NoCrd(why) => Some(why.clone()),
             Phase::Leading(at) if at.elapsed() > SILENCE => Some(format!(
-                "the API server has not answered for {} s",
+                "the API server has not responded for {} s",
                 at.elapsed().as_secs()
             )),
             Phase::Standby | Phase::Leading(_) => None,
@@ -115,7 +115,7 @@ async fn answer(stream: TcpStream, app: Router) {
         .max_buf_size(HEAD_BYTES)
         .serve_connection(TokioIo::new(stream), TowerToHyperService::new(app));
     if let Ok(Err(error)) = tokio::time::timeout(CONNECTION_LIMIT, connection).await {
-        tracing::debug!(%error, "a connection ended in disorder");
+        tracing::debug!(%error, "a connection closed with an error");
     }
 }
 

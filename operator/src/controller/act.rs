@@ -245,7 +245,7 @@ async fn restart(
         Err(kube::Error::Api(status)) if status.code == 429 => {
             return Ok(Acted::Held(Hold::new(
                 Reason::EvictionRefused,
-                format!("the disruption budget does not allow restarting pod {name} now"),
+                format!("the PodDisruptionBudget does not currently allow evicting pod {name}"),
             )));
         }
         Err(error) => return not_done(Error::kube("restarting", format!("Pod {name}"))(error)),

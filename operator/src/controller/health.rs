@@ -75,11 +75,7 @@ fn heard(
     let progressing = progressing(inputs, hold);
     let accepted = match hold.filter(|hold| hold.reason.is_refusal()) {
         Some(hold) => (false, hold.reason, hold.message.clone()),
-        None => (
-            true,
-            Reason::Valid,
-            "the spec can be carried out".to_owned(),
-        ),
+        None => (true, Reason::Valid, "the spec is valid".to_owned()),
     };
     let ready = match (available.0, progressing.0, full) {
         _ if !accepted.0 => (false, Reason::NotAccepted, accepted.2.clone()),
@@ -119,7 +115,7 @@ fn complete(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
         return (false, Reason::Progressing, message);
     }
     let pause = match inputs.cluster.paused {
-        true => "; spec.paused is true, so changes of the spec wait",
+        true => "; spec.paused is true, so spec changes are not applied",
         false => "",
     };
     let message = format!("{serve} of {wanted} replicas are ready{pause}");
@@ -132,22 +128,21 @@ fn available(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
         Some(view) if view.formed => (
             true,
             Reason::LeaderElected,
-            format!("{} leads", status.leaders.as_deref().unwrap_or("a member")),
+            format!(
+                "{} is the leader",
+                status.leaders.as_deref().unwrap_or("a member")
+            ),
         ),
         Some(_) => (
             false,
             Reason::Forming,
-            "the group accepts mutations once it has reached its size".to_owned(),
+            "the cluster accepts mutations once all replicas have joined".to_owned(),
         ),
-        None if bootstrapped => (
-            false,
-            Reason::NoLeader,
-            "no member leads with a quorum behind it".to_owned(),
-        ),
+        None if bootstrapped => (false, Reason::NoLeader, "no leader has a quorum".to_owned()),
         None => (
             false,
             Reason::NotBootstrapped,
-            "the first member is being made".to_owned(),
+            "the first member is being created".to_owned(),
         ),
     }
 }
@@ -177,7 +172,7 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
         (None, None) => (
             false,
             Reason::AsDesired,
-            "the cluster is as desired".to_owned(),
+            "the cluster matches the spec".to_owned(),
         ),
     }
 }
@@ -205,14 +200,14 @@ fn degraded(inputs: &Inputs<'_>) -> Said {
                 return (
                     true,
                     Reason::MemberMissing,
-                    format!("pod {pod} does not run: {why}"),
+                    format!("pod {pod} is not running: {why}"),
                 );
             }
             Some(NodeView::Unreachable { why }) => {
                 return (
                     true,
                     Reason::MemberUnreachable,
-                    format!("pod {pod} does not answer: {why}"),
+                    format!("pod {pod} is not responding: {why}"),
                 );
             }
             Some(NodeView::Reported(report)) if report.identity.lifecycle == Lifecycle::Broken => {
@@ -220,11 +215,11 @@ fn degraded(inputs: &Inputs<'_>) -> Said {
                     .identity
                     .broken
                     .as_deref()
-                    .unwrap_or("it does not say why");
+                    .unwrap_or("no reason given");
                 return (
                     true,
                     Reason::MemberBroken,
-                    format!("the data of pod {pod} cannot be read: {why}"),
+                    format!("pod {pod} cannot use its data: {why}"),
                 );
             }
             Some(NodeView::Reported(report))
@@ -233,7 +228,7 @@ fn degraded(inputs: &Inputs<'_>) -> Said {
                 return (
                     true,
                     Reason::MemberMissing,
-                    format!("pod {pod} is no member of the group yet"),
+                    format!("pod {pod} has not joined the group yet"),
                 );
             }
             Some(NodeView::Reported(_)) => {}
@@ -242,7 +237,7 @@ fn degraded(inputs: &Inputs<'_>) -> Said {
     (
         false,
         Reason::AllMembersHealthy,
-        "every member answers".to_owned(),
+        "all members are responding".to_owned(),
     )
 }
 
@@ -255,7 +250,7 @@ fn does_not_run(pod: &PodView, claim: Option<&ClaimView>, name: &str) -> String 
     let why = pod.waiting.as_deref().unwrap_or("it has not started");
     match claim {
         Some(claim) if claim.volume.is_none() && !claim.terminating => format!(
-            "{why}; its claim {name} has no volume yet, and `kubectl describe pvc {name}` says why: if nothing can serve spec.storage, delete the FlowerCluster and the claims without a volume, and apply it with another size or class"
+            "{why}; its claim {name} is not bound (see `kubectl describe pvc {name}`); if spec.storage cannot be provisioned, delete the FlowerCluster and its unbound claims, then recreate it with another size or class"
         ),
         _ => why.to_owned(),
     }
@@ -268,7 +263,7 @@ fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
             (
                 true,
                 Reason::QuorumLost,
-                "no majority of the voters is together".to_owned(),
+                "a majority of the voters is unavailable".to_owned(),
             )
         } else {
             (
@@ -290,17 +285,18 @@ fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
         1 => (
             false,
             Reason::SingleReplica,
-            "one voter: any failure stops the cluster until it is back".to_owned(),
+            "the cluster has a single replica and is unavailable whenever that replica is down"
+                .to_owned(),
         ),
         count if good <= majority => (
             true,
             Reason::NoFailureTolerated,
-            format!("{good} of {count} voters are together: one more failure loses the quorum"),
+            format!("{good} of {count} voters are healthy; one more failure loses the quorum"),
         ),
         count => (
             false,
             Reason::QuorumSafe,
-            format!("{good} of {count} voters are together"),
+            format!("{good} of {count} voters are healthy"),
         ),
     }
 }
@@ -322,14 +318,14 @@ fn storage(inputs: &Inputs<'_>) -> Said {
         return (
             false,
             Reason::SpaceLeft,
-            "every volume has space left".to_owned(),
+            "all volumes have enough free space".to_owned(),
         );
     }
     (
         true,
         Reason::SpaceLow,
         format!(
-            "the volume of {} has less than twice its reserve left; mutations are refused below the reserve: delete rows or move to a cluster with a larger spec.storage.size",
+            "free space on {} is below twice the reserve; expand the volume claims or delete rows now, because below the reserve all mutations are refused, including deletes",
             low.join(", ")
         ),
     )
@@ -343,7 +339,7 @@ fn stale(hold: Option<&Hold>) -> Said {
         _ => (
             false,
             Reason::Current,
-            "no newer FlowerCluster is known".to_owned(),
+            "no member has seen a newer generation of this FlowerCluster".to_owned(),
         ),
     }
 }
@@ -366,17 +362,17 @@ fn app(inputs: &Inputs<'_>) -> Option<Said> {
     let build = view.and_then(|view| view.build.as_ref());
     let said = match (view, refused, build.filter(|build| build.hash == *hash)) {
         (Some(view), ..) if view.deployment.as_ref() == Some(hash) => {
-            (true, Reason::Deployed, format!("bundle {short} runs"))
+            (true, Reason::Deployed, format!("bundle {short} is active"))
         }
         (_, Some(why), _) => (
             false,
             Reason::BundleRefused,
-            format!("the bundle was refused and what ran goes on running: {why}"),
+            format!("the bundle was rejected and the active application is unchanged: {why}"),
         ),
         (_, None, Some(build)) => (false, Reason::Building, build.to_string()),
         (Some(_), None, None) => {
             let message = match put_off(inputs) {
-                Some(why) => format!("bundle {short} waits and is tried again: {why}"),
+                Some(why) => format!("deployment of bundle {short} will be retried: {why}"),
                 None => format!("bundle {short} is being deployed"),
             };
             (false, Reason::Deploying, message)
@@ -384,7 +380,7 @@ fn app(inputs: &Inputs<'_>) -> Option<Said> {
         (None, None, None) => (
             false,
             Reason::Deploying,
-            format!("bundle {short} is deployed once the group has formed and has a leader"),
+            format!("bundle {short} will be deployed once the group has formed and has a leader"),
         ),
     };
     Some(said)

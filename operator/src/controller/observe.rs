@@ -276,7 +276,7 @@ async fn app(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<(AppView, Option<S
         return unusable(
             Reason::ConfigMapMissing,
             format!(
-                "the ConfigMap {} named in spec.app.bundle does not exist: create it; what runs goes on running",
+                "ConfigMap {} (spec.app.bundle) does not exist; create it. The active application is unchanged",
                 from.name
             ),
         );
@@ -285,7 +285,7 @@ async fn app(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<(AppView, Option<S
         return unusable(
             Reason::KeyMissing,
             format!(
-                "the ConfigMap {} has no key '{}' with text: add it, or name another in spec.app.bundle.configMapKeyRef.key",
+                "ConfigMap {} has no key '{}' under data; add it or change spec.app.bundle.configMapKeyRef.key",
                 from.name, from.key
             ),
         );
@@ -294,7 +294,7 @@ async fn app(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<(AppView, Option<S
         return unusable(
             Reason::BundleTooLarge,
             format!(
-                "the bundle in ConfigMap {} has {} bytes, above {CONFIG_MAP_BUNDLE_BYTES}: make it smaller (minify it), or remove spec.app and use `flower deploy`",
+                "the bundle in ConfigMap {} is {} bytes, above the limit of {CONFIG_MAP_BUNDLE_BYTES}; minify it, or remove spec.app and use `flower deploy`",
                 from.name,
                 source.len()
             ),
@@ -327,7 +327,7 @@ async fn nodes(
                 // An address may have gone to another pod: its word counts for nothing here.
                 Ok(Ok(report)) if report.identity.name != name => NodeView::Unreachable {
                     why: format!(
-                        "the node at its address calls itself {}",
+                        "its address belongs to another pod, {}",
                         report.identity.name
                     ),
                 },
@@ -339,7 +339,7 @@ async fn nodes(
                 },
                 Err(_) => NodeView::Unreachable {
                     why: format!(
-                        "no answer within {} ms",
+                        "no response within {} ms",
                         ctx.settings.report_timeout.as_millis()
                     ),
                 },
@@ -377,7 +377,7 @@ async fn pod_monitors(ctx: &Ctx) -> Result<bool, Error> {
         // An unknown group is answered by text, not by a Status with a reason.
         Err(kube::Error::Api(status)) if status.code == 404 => false,
         Err(error) => {
-            return Err(Error::kube("asking for", "the API group of PodMonitor")(
+            return Err(Error::kube("discovering", "the API group of PodMonitor")(
                 error,
             ));
         }

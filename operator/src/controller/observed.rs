@@ -265,7 +265,7 @@ fn waiting(pod: &Pod, container: Option<&ContainerStatus>) -> Option<String> {
                 let said = last.message.as_deref().and_then(last_line);
                 let said = said.map_or(String::new(), |line| format!(" with '{line}'"));
                 format!(
-                    "{why} (it ended{said}, exit code {code}; `kubectl logs {name} --previous` has all)"
+                    "{why} (exited{said}, exit code {code}; see `kubectl logs {name} --previous`)"
                 )
             }
             None => why,
@@ -400,11 +400,11 @@ mod tests {
             let status = pod.status.clone().unwrap().container_statuses.unwrap();
             waiting(&pod, status.first()).unwrap()
         };
-        let end = "exit code 1; `kubectl logs db-g0-0 --previous` has all)";
+        let end = "exit code 1; see `kubectl logs db-g0-0 --previous`)";
         assert_eq!(
             pod("{\"level\":\"INFO\"}\nflower: FLOWER_WORKERS is 'x'\n\n"),
-            format!("CrashLoopBackOff (it ended with 'flower: FLOWER_WORKERS is 'x'', {end}"),
+            format!("CrashLoopBackOff (exited with 'flower: FLOWER_WORKERS is 'x'', {end}"),
         );
-        assert_eq!(pod(""), format!("CrashLoopBackOff (it ended, {end}"));
+        assert_eq!(pod(""), format!("CrashLoopBackOff (exited, {end}"));
     }
 }

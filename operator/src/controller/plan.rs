@@ -47,7 +47,7 @@ impl Plan {
     pub fn also(&mut self, other: Option<Hold>) {
         let Some(other) = other else { return };
         match &mut self.hold {
-            Some(hold) => hold.message += &format!("; besides, {}", other.message),
+            Some(hold) => hold.message += &format!("; also, {}", other.message),
             none => *none = Some(other),
         }
         if self.requeue == Requeue::Later {
@@ -228,7 +228,7 @@ fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Hold> {
         return Some(Hold::new(
             Reason::NewerSpecSeen,
             format!(
-                "the group has seen generation {} of this FlowerCluster, and this is generation {}: the cluster's API was restored from an older copy; apply the current spec until its generation is higher",
+                "the group has seen generation {} of this FlowerCluster, but the object is at generation {}, probably because etcd was restored from a backup; apply the current spec and update it until its generation has caught up",
                 owner.generation, cluster.generation
             ),
         ));
@@ -236,7 +236,7 @@ fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Hold> {
     if facts.cluster.paused {
         return Some(Hold::new(
             Reason::Paused,
-            "spec.paused is true: nothing is changed until it is false",
+            "reconciliation is paused; set spec.paused to false to resume",
         ));
     }
     let foreign = &facts.observed.foreign;
@@ -244,7 +244,7 @@ fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Hold> {
         Hold::new(
             Reason::ForeignObject,
             format!(
-                "{} exists and is not owned by this FlowerCluster (uid {}): it is not taken over; delete or rename it, or wait if it belonged to a deleted FlowerCluster of this name",
+                "{} already exists and does not belong to this FlowerCluster (uid {}); delete or rename it, or wait for garbage collection if it belonged to a deleted FlowerCluster of this name",
                 foreign.join(", "),
                 facts.cluster.uid
             ),
@@ -271,7 +271,7 @@ fn auth(facts: Facts<'_>) -> Verdict {
                 true => Verdict::Block(Hold::new(
                     Reason::AuthSecretMissing,
                     format!(
-                        "the Secret {secret} is gone: one with new tokens is made, which nodes take within a minute or two, and clients need them then"
+                        "Secret {secret} is missing and is being recreated with new tokens; pods load them within about two minutes, after which clients must use them"
                     ),
                 )),
             }
@@ -279,19 +279,19 @@ fn auth(facts: Facts<'_>) -> Verdict {
         AuthView::Missing => Verdict::Block(Hold::new(
             Reason::AuthSecretMissing,
             format!(
-                "the Secret {secret} named in spec.auth.secretName does not exist: create it with the keys client, admin and peer, each one token a line"
+                "Secret {secret} (spec.auth.secretName) does not exist; create it with the keys client, admin and peer, with one token per line"
             ),
         )),
         AuthView::Unaccepted => Verdict::Block(Hold::new(
             Reason::AuthSecretInvalid,
             format!(
-                "nodes do not take the admin tokens of the Secret {secret}, so that it is not known who leads: they take a changed Secret within a minute or two; if this lasts, add a token that they have to its key admin, as a line of its own"
+                "pods reject the admin tokens in Secret {secret}, so the leader is unknown; pods load a changed Secret within about two minutes. If this persists, add the previous token to the admin key on its own line"
             ),
         )),
         AuthView::Invalid(why) => Verdict::Block(Hold::new(
             Reason::AuthSecretInvalid,
             format!(
-                "the Secret {secret} cannot be used: {why}; give it the keys client, admin and peer, each one token a line"
+                "Secret {secret} is invalid: {why}; it needs the keys client, admin and peer, with one token per line"
             ),
         )),
     }

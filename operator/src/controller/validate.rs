@@ -149,7 +149,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         return refuse(
             Reason::ReplicasInvalid,
             format!(
-                "spec.replicas is {}: set it to 1, 3, 5 or 7 (an even number of voters survives no more failures than one less)",
+                "spec.replicas is {}; it must be 1, 3, 5 or 7, because an even count adds no fault tolerance",
                 spec.replicas
             ),
         );
@@ -240,7 +240,7 @@ pub fn validate_against(
         return refuse(
             Reason::StorageImmutable,
             format!(
-                "spec.storage.size is {} and the volumes were made with {}: set it back, volumes do not grow in this version",
+                "spec.storage.size is {}, but it is immutable; set it back to {} and expand the claims directly",
                 cluster.storage_size, size.0
             ),
         );
@@ -251,7 +251,7 @@ pub fn validate_against(
         return refuse(
             Reason::StorageImmutable,
             format!(
-                "spec.storage.storageClassName is {class} and the volumes were made with {}: set it back",
+                "spec.storage.storageClassName is {class}, but it is immutable; set it back to {}",
                 template
                     .storage_class_name
                     .as_deref()
@@ -274,12 +274,12 @@ fn check_storage(size: &Amount) -> Result<(), Refusal> {
     match size.bytes() {
         None => refuse(
             Reason::QuantityInvalid,
-            format!("spec.storage.size is '{size}', which is no quantity such as 10Gi"),
+            format!("spec.storage.size '{size}' is not a valid size; use a quantity such as 10Gi"),
         ),
         Some(bytes) if !(MIN_VOLUME_BYTES..=MAX_VOLUME_BYTES).contains(&bytes) => refuse(
             Reason::QuantityInvalid,
             format!(
-                "spec.storage.size is {size}: the reserve that keeps a full volume mendable and the log need at least {} MiB",
+                "spec.storage.size is {size}; it must be between {}Mi and 1Pi",
                 MIN_VOLUME_BYTES / MIB
             ),
         ),
@@ -303,7 +303,7 @@ fn check_names(spec: &FlowerClusterSpec) -> Result<(), Refusal> {
             return refuse(
                 Reason::NameInvalid,
                 format!(
-                    "spec.{field} is '{name}', which is no object's name: use lower-case letters, digits, '-' and '.'"
+                    "spec.{field} '{name}' is not a valid object name; use lowercase letters, digits, '-' and '.'"
                 ),
             );
         }
@@ -322,7 +322,7 @@ fn bytes_within(
         _ => refuse(
             Reason::QuantityInvalid,
             format!(
-                "spec.{field} is '{amount}': give a quantity from {}Mi to {}Gi",
+                "spec.{field} is '{amount}'; it must be a quantity from {}Mi to {}Gi",
                 allowed.start() / MIB,
                 allowed.end() / GIB
             ),
@@ -337,7 +337,7 @@ fn retention_ms(spec: &FlowerClusterSpec) -> Result<u64, Refusal> {
         _ => refuse(
             Reason::RetentionInvalid,
             format!(
-                "spec.receipts.retention is '{text}': give hours, minutes and seconds from 1s to {}h, as in 24h or 1h30m",
+                "spec.receipts.retention is '{text}'; it must be a duration from 1s to {}h, such as 24h or 1h30m",
                 limits::RECEIPT_RETENTION.end() / 3_600_000
             ),
         ),
@@ -365,7 +365,7 @@ fn auth_secret_is_kept(
         Some(mounted) if *mounted != cluster.auth_secret => refuse(
             Reason::AuthSecretImmutable,
             format!(
-                "spec.auth.secretName names {}, and the pods use the Secret {mounted}: another Secret would lock its members out from one another; name {mounted} again, and change tokens by adding new ones to it and removing the old ones later",
+                "spec.auth.secretName cannot change to {} while the pods use Secret {mounted}; set it back, and rotate tokens by editing that Secret",
                 cluster.auth_secret
             ),
         ),
@@ -380,7 +380,7 @@ fn check_pod(pod: &Pod) -> Result<(), Refusal> {
         return refuse(
             Reason::LabelsReserved,
             format!(
-                "spec.pod.labels has '{key}': labels under flowerdb.dev/ and app.kubernetes.io/ are the operator's; use another prefix"
+                "spec.pod.labels contains '{key}'; the prefixes flowerdb.dev/ and app.kubernetes.io/ are reserved for the operator"
             ),
         );
     }
@@ -392,7 +392,7 @@ fn check_pod(pod: &Pod) -> Result<(), Refusal> {
         return refuse(
             Reason::LabelsReserved,
             format!(
-                "spec.pod.annotations has '{key}': annotations under flowerdb.dev/ are the operator's; use another prefix"
+                "spec.pod.annotations contains '{key}'; the prefix flowerdb.dev/ is reserved for the operator"
             ),
         );
     }
@@ -404,7 +404,7 @@ fn check_pod(pod: &Pod) -> Result<(), Refusal> {
         return refuse(
             Reason::EnvironmentReserved,
             format!(
-                "spec.pod.env has '{}', which is the operator's: it sets it from another field of the spec, or relies on its default; see the reference of FlowerCluster",
+                "spec.pod.env contains '{}', which is reserved for the operator; see the FlowerCluster reference",
                 variable.name
             ),
         );

@@ -14,7 +14,7 @@ use crate::amount::Amount;
 pub const OBJECT_NAME_RULE: &str = "self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')";
 /// What the rule says of another.
 pub const OBJECT_NAME_MESSAGE: &str =
-    "this is no object's name: use lower-case letters, digits, '-' and '.'";
+    "must be a valid object name: lowercase letters, digits, '-' and '.'";
 
 /// Whether the rule above holds.
 pub fn is_object_name(name: &str) -> bool {
@@ -28,7 +28,7 @@ pub fn is_object_name(name: &str) -> bool {
 /// A name of an object in the same namespace.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
 pub struct LocalReference {
-    /// The name.
+    /// Name of the object.
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
     pub name: String,
@@ -38,11 +38,11 @@ pub struct LocalReference {
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Resources {
-    /// What is reserved.
+    /// Resource requests, as in a Pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::amount::resource_list")]
     pub requests: BTreeMap<String, Amount>,
-    /// What may be used. `memory` is split into the caches.
+    /// Resource limits, as in a Pod. Caches are sized from `memory`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::amount::resource_list")]
     pub limits: BTreeMap<String, Amount>,
@@ -52,33 +52,33 @@ pub struct Resources {
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EnvVar {
-    /// Its name.
+    /// Name of the variable.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Its value.
+    /// Value of the variable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 32768))]
     pub value: Option<String>,
-    /// A source of its value instead.
+    /// Source of the value, as an alternative to `value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_from: Option<core::EnvVarSource>,
 }
 
-/// Additions to the pods.
+/// Pod template settings.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Pod {
-    /// Labels.
+    /// Additional pod labels. Changing them restarts the pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     #[x_kube(validation = Rule::new("self.all(key, !key.startsWith('flowerdb.dev/') && !key.startsWith('app.kubernetes.io/'))")
-        .message("labels under flowerdb.dev/ and app.kubernetes.io/ are the operator's"))]
+        .message("labels under flowerdb.dev/ and app.kubernetes.io/ are reserved for the operator"))]
     pub labels: BTreeMap<String, String>,
-    /// Annotations.
+    /// Additional pod annotations. Changing them restarts the pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     #[x_kube(validation = Rule::new("self.all(key, !key.startsWith('flowerdb.dev/'))")
-        .message("annotations under flowerdb.dev/ are the operator's"))]
+        .message("annotations under flowerdb.dev/ are reserved for the operator"))]
     pub annotations: BTreeMap<String, String>,
     /// Affinity. By default, pods of a group prefer different nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -89,7 +89,7 @@ pub struct Pod {
     /// Labels of the nodes that may run the pods.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub node_selector: BTreeMap<String, String>,
-    /// How pods are spread over zones and nodes.
+    /// Topology spread constraints. By default, pods prefer different zones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub topology_spread_constraints: Vec<core::TopologySpreadConstraint>,
     /// User and group IDs of the pods. If absent, all three are 65532. If present, only the
@@ -100,12 +100,12 @@ pub struct Pod {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub priority_class_name: Option<String>,
-    /// Environment variables of the node, such as `FLOWER_LOG`. Those that the operator
-    /// sets itself cannot be given.
+    /// Additional environment variables, such as `FLOWER_LOG`. Variables that the operator manages
+    /// are rejected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(validation = Rule::new("self.all(one, !(one.name in ['POD_NAME', 'FLOWER_DATA', 'FLOWER_NAME', 'FLOWER_GROUP', 'FLOWER_ADVERTISE', 'FLOWER_AUTH_DIR', 'FLOWER_CACHE_MODE', 'FLOWER_PAGE_CACHE_BYTES', 'FLOWER_VALUE_CACHE_BYTES', 'FLOWER_HEADROOM_PERCENT', 'FLOWER_SNAPSHOT_AFTER_LOG_BYTES', 'FLOWER_RECEIPT_RETENTION_MS', 'FLOWER_LOG_FORMAT', 'FLOWER_STOP_GRACE_MS', 'FLOWER_LISTEN', 'FLOWER_CLIENT_PORT', 'FLOWER_PEER_PORT', 'FLOWER_ADMIN_PORT', 'FLOWER_MEMORY_LIMIT_BYTES']))")
-        .message("this variable is the operator's, which sets it from another field of the spec or relies on its default; see the reference of FlowerCluster"))]
+        .message("pod.env contains a variable that is reserved for the operator; see the FlowerCluster reference"))]
     pub env: Vec<EnvVar>,
 }
 

@@ -10,17 +10,17 @@ use serde::{Deserialize, Serialize};
 use super::pod::{OBJECT_NAME_MESSAGE, OBJECT_NAME_RULE};
 use crate::amount::Amount;
 
-/// The volume of each replica.
+/// Persistent volume of each replica.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = Rule::new(format!("{}.compareTo({}) == 0", cel_quantity("self.size"), cel_quantity("oldSelf.size")))
-        .message("storage.size cannot be changed yet: volumes do not grow in this version; make a new cluster of the size and move the data"),
+        .message("storage.size is immutable; expand the claims directly, or move the data to a larger cluster"),
     validation = Rule::new("has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)")
-        .message("storage.storageClassName cannot be changed: it is fixed when the volumes are made")
+        .message("storage.storageClassName is immutable")
 )]
 pub struct Storage {
-    /// Size of each volume. Immutable until volumes can grow.
+    /// Requested size of each new claim, from 128Mi to 1Pi. Immutable.
     #[serde(default = "Storage::default_size")]
     #[x_kube(validation = Rule::new(format!("{0}.compareTo(quantity('128Mi')) >= 0 && {0}.compareTo(quantity('1Pi')) <= 0", cel_quantity("self")))
         .message("storage.size must be between 128Mi and 1Pi; for mebibytes write Mi, as in 500Mi (500m is half a byte)"))]
@@ -62,26 +62,26 @@ pub enum CacheMode {
     Fixed,
 }
 
-/// Sizes of the caches.
+/// Cache sizing.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = Rule::new("self.mode != 'Fixed' || (has(self.pageCacheBytes) && has(self.valueCacheBytes))")
-        .message("cache.mode Fixed needs cache.pageCacheBytes and cache.valueCacheBytes"),
+        .message("cache.mode Fixed requires cache.pageCacheBytes and cache.valueCacheBytes"),
     validation = Rule::new("self.mode != 'Auto' || (!has(self.pageCacheBytes) && !has(self.valueCacheBytes))")
-        .message("cache.mode Auto sizes the caches from resources.limits.memory: set cache.mode to Fixed to give sizes")
+        .message("cache.pageCacheBytes and cache.valueCacheBytes require cache.mode Fixed")
 )]
 pub struct Cache {
-    /// Auto: from the memory limit, after fixed parts and headroom. Fixed: as given.
+    /// `Auto` derives the cache sizes from the memory limit; `Fixed` uses the sizes given here.
     #[serde(default)]
     pub mode: CacheMode,
-    /// Page cache of the state's file, with mode Fixed.
+    /// Size of the database page cache. Requires mode `Fixed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub page_cache_bytes: Option<Amount>,
-    /// Cache of parsed values, with mode Fixed.
+    /// Size of the parsed-value cache. Requires mode `Fixed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub value_cache_bytes: Option<Amount>,
-    /// Part of the limit left to the kernel's file cache and to peaks, in percent.
+    /// Percentage of the memory limit reserved for the kernel's file cache and usage peaks.
     #[serde(default = "Cache::default_headroom")]
     #[schemars(range(min = *HEADROOM.start(), max = *HEADROOM.end()))]
     pub headroom_percent: i32,
@@ -104,11 +104,11 @@ impl Default for Cache {
     }
 }
 
-/// Snapshots and the log.
+/// Raft log compaction.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Snapshot {
-    /// A snapshot is announced and the log purged after so many bytes of log.
+    /// The log is compacted after it grows by this many bytes.
     #[serde(default = "Snapshot::default_after_log_bytes")]
     pub after_log_bytes: Amount,
 }
@@ -127,12 +127,11 @@ impl Default for Snapshot {
     }
 }
 
-/// Stored outcomes of mutations.
+/// Receipts: the stored mutation results that make retries idempotent.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Receipts {
-    /// How long a mutation's outcome is kept under its idempotency key: hours, minutes and
-    /// seconds, as in 24h or 1h30m.
+    /// How long a mutation's result is kept under its idempotency key, such as 24h or 1h30m.
     #[serde(default = "Receipts::default_retention")]
     #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
     pub retention: String,
@@ -156,8 +155,8 @@ impl Default for Receipts {
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct App {
-    /// Where its bundle is. Each change of it is deployed; `flower deploy` is refused
-    /// while this is set.
+    /// Source of the bundle. Every change is deployed, and `flower deploy` is rejected while this
+    /// is set.
     pub bundle: Bundle,
 }
 
@@ -177,17 +176,17 @@ pub struct ConfigMapKey {
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
     pub name: String,
-    /// Key in its data.
+    /// Key under the ConfigMap's `data`.
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
 }
 
-/// Tokens of clients, administrators and peers.
+/// Client, admin and peer tokens.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Auth {
-    /// A Secret in the same namespace with the keys `client`, `admin` and `peer`, one token
-    /// a line (several for rotation). When absent, `NAME-auth` is generated.
+    /// A Secret in the same namespace with the keys `client`, `admin` and `peer`, each with one
+    /// token per line. If absent, `NAME-auth` is generated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
@@ -221,19 +220,19 @@ impl ServiceType {
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Service {
-    /// Its type.
+    /// Service type.
     #[serde(default, rename = "type")]
     pub type_: ServiceType,
-    /// Its annotations.
+    /// Service annotations.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// Monitoring objects.
+/// Prometheus integration.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Monitoring {
-    /// Make a PodMonitor where its CRD exists.
+    /// Creates a PodMonitor if its CRD is installed.
     #[serde(default = "Monitoring::default_pod_monitor")]
     pub pod_monitor: bool,
     /// Labels of the PodMonitor, for a Prometheus that selects by label.
@@ -266,12 +265,12 @@ pub enum WhenDeleted {
     Delete,
 }
 
-/// What becomes of the volumes.
+/// Retention of volume claims.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeClaims {
-    /// When the FlowerCluster is deleted. A generated Secret goes the way that stood here
-    /// when it was generated.
+    /// Whether the claims and the generated Secret are kept or deleted when the FlowerCluster is
+    /// deleted.
     #[serde(default)]
     pub when_deleted: WhenDeleted,
 }

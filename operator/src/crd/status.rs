@@ -7,11 +7,11 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What the operator saw and did.
+/// Observed state of the cluster.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FlowerClusterStatus {
-    /// Generation that this status speaks of.
+    /// Generation that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Ready, Accepted, Available, Progressing, Degraded, QuorumAtRisk, StorageAtRisk,
@@ -19,16 +19,16 @@ pub struct FlowerClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
-    /// Identity of the database, minted before its one bootstrap and kept on every volume.
+    /// Unique ID of the database, generated at bootstrap or fork and stored on every volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<ClusterId>,
-    /// Image that was last rolled out, used while the spec names none.
+    /// Last image that was rolled out. Used when `spec.image` is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Pods that exist.
+    /// Number of pods.
     #[serde(default)]
     pub replicas: i32,
-    /// Pods that are ready.
+    /// Number of ready pods.
     #[serde(default)]
     pub ready_replicas: i32,
     /// Capacity of the smallest bound volume claim.
@@ -43,20 +43,20 @@ pub struct FlowerClusterStatus {
     /// Number of Raft groups.
     #[serde(default)]
     pub group_count: i32,
-    /// Pods that lead, for the list of FlowerClusters.
+    /// Name of the leader's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaders: Option<String>,
-    /// Each Raft group.
+    /// Status of each Raft group.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["group".into()]))]
     pub groups: Vec<GroupStatus>,
-    /// The application.
+    /// Hashes of the active and the desired bundle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<AppStatus>,
-    /// Memory and disk, rounded to 5 % and written at most once a minute.
+    /// Memory and disk usage, rounded to 5% and updated at most once a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub footprint: Option<FootprintStatus>,
-    /// What the operator does next and why it waits.
+    /// The operator's next step, or the reason it is waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,
 }
@@ -85,35 +85,35 @@ impl FlowerClusterStatus {
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupStatus {
-    /// Its number.
+    /// Group number.
     #[schemars(with = "i32")]
     pub group: GroupId,
     /// The member that the group was bootstrapped from, saved before the call.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_member: Option<MemberId>,
-    /// The group has been seen with a leader: it must never be bootstrapped again.
+    /// Whether the group has existed. If so, it is never bootstrapped again.
     #[serde(default)]
     pub bootstrapped: bool,
-    /// The group has reached its size once, so it accepts mutations.
+    /// Whether all initial replicas have joined, so that mutations are accepted.
     #[serde(default)]
     pub formed: bool,
-    /// How often the group was recovered from one survivor (`flower recover`).
+    /// Number of recoveries with `flower recover`.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub recoveries: i32,
-    /// uids of the volume claims that the last recovery gave up: each is exchanged for an empty one.
+    /// UIDs of the claims excluded by the last recovery. Each is replaced with an empty one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub given_up_claims: Vec<String>,
     /// The fork requested with the `flowerdb.dev/fork` annotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fork: Option<ForkStatus>,
-    /// Pod that leads.
+    /// Name of the leader's pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader: Option<String>,
-    /// Its term.
+    /// Current Raft term.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<i64>")]
     pub term: Option<u64>,
-    /// Voters of the configuration.
+    /// Number of voters.
     #[serde(default)]
     pub voters: i32,
     /// Pods and members.
@@ -150,16 +150,16 @@ pub enum MemberState {
 pub struct MemberStatus {
     /// The pod.
     pub pod: String,
-    /// The life of its data directory.
+    /// Member ID. A new data directory gets a new ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<MemberId>,
     /// Leader, Follower, Learner or None.
     pub role: String,
-    /// State.
+    /// Lifecycle state of the member.
     pub state: MemberState,
-    /// Whether it holds about everything that is committed.
+    /// Whether the member is reachable and within 1,024 entries of the commit index.
     pub caught_up: bool,
-    /// Version of the program.
+    /// Flower version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// Time of the last observed OOM kill of this pod, in RFC 3339 format.
@@ -167,11 +167,11 @@ pub struct MemberStatus {
     pub last_oom_kill: Option<String>,
 }
 
-/// The application.
+/// Hashes of the active and the desired bundle.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AppStatus {
-    /// Hash (SHA-256) of the bundle that runs.
+    /// SHA-256 of the active bundle.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hash: Option<String>,
     /// Hash of the bundle in the ConfigMap.
@@ -183,21 +183,21 @@ pub struct AppStatus {
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FootprintStatus {
-    /// When it was taken.
+    /// Time of the measurement.
     pub at: Time,
-    /// Resident and stored bytes in a few words.
+    /// Short summary of resident and stored bytes.
     pub summary: String,
-    /// Resident sets of all replicas.
+    /// Total resident memory of all replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resident_bytes: Option<i64>,
-    /// Key and value bytes stored by the replica that stores most.
+    /// Key and value bytes on the largest replica.
     pub stored_bytes: i64,
-    /// Files of all replicas.
+    /// Total file size of all replicas.
     pub file_bytes: i64,
-    /// File bytes per stored byte of one replica, in hundredths.
+    /// File size of the largest replica as a percentage of its stored bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file_percent_of_stored: Option<i64>,
-    /// Resident bytes per stored byte of one replica, in hundredths.
+    /// Resident memory of the largest replica as a percentage of its stored bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resident_percent_of_stored: Option<i64>,
 }
@@ -209,10 +209,10 @@ pub struct PlanStatus {
     /// The next step; absent when there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub step: Option<String>,
-    /// Reason to wait; absent when nothing is waited for.
+    /// Reason the operator is waiting, if it is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold: Option<String>,
-    /// The step, or why nothing is done, for people.
+    /// Human-readable explanation of the hold.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }

@@ -36,7 +36,7 @@ pub fn identity(facts: Facts<'_>) -> Verdict {
             return Verdict::Block(Hold::new(
                 Reason::ForeignVolume,
                 format!(
-                    "the volumes belong to different clusters ({}) and the status does not say which is this one: delete the claims of the others",
+                    "the volumes belong to different clusters ({}) and status.clusterId is not set; delete the claims of the unwanted clusters",
                     pods.join(", ")
                 ),
             ));
@@ -47,7 +47,7 @@ pub fn identity(facts: Facts<'_>) -> Verdict {
         Some((ordinal, other)) => Verdict::Wait(Hold::new(
             Reason::ForeignVolume,
             format!(
-                "the volume of claim {} belongs to cluster {other}, this is cluster {ours}: it is left alone; delete the claim and the pod {} if its data is not needed",
+                "claim {} holds data of cluster {other}, not of this cluster ({ours}); if the data is not needed, delete the claim and pod {}",
                 facts.claim(ordinal),
                 facts.pod(ordinal)
             ),
@@ -71,7 +71,7 @@ pub fn bootstrap(facts: Facts<'_>, none: &NoLeader) -> Verdict {
         return Verdict::Block(Hold::new(
             Reason::TwoLeaders,
             format!(
-                "{} both claim to lead in term {term}: nothing is changed; collect their logs, this must not happen",
+                "{} both claim leadership in term {term}; no changes are made. Unless `flower recover` was run on both, save their logs and report a bug",
                 pods.join(" and ")
             ),
         ));
@@ -148,7 +148,7 @@ fn unheard(facts: Facts<'_>) -> Option<Hold> {
         Hold::new(
             Reason::WaitingForVolumes,
             format!(
-                "the volume of claim {} may hold data of this cluster and its pod {} has not answered yet: nothing is bootstrapped before it has",
+                "claim {} may hold existing data; waiting for pod {} to respond before bootstrapping",
                 facts.claim(*ordinal),
                 facts.pod(*ordinal)
             ),
@@ -158,22 +158,22 @@ fn unheard(facts: Facts<'_>) -> Option<Hold> {
 
 /// The one way to an empty database once there was one: another FlowerCluster.
 const GIVE_UP: &str =
-    "to give the data up, delete this FlowerCluster and its claims and apply it again";
+    "to discard the data, delete this FlowerCluster and its claims and apply it again";
 
 fn broken(facts: Facts<'_>, ordinal: Ordinal) -> Verdict {
     let observed = facts.observed;
     let otherwise = match &observed.status.cluster_id {
         Some(_) => GIVE_UP,
-        None => "delete the claim and the pod to begin with an empty one",
+        None => "delete the claim and the pod to start with an empty volume",
     };
     let why = observed
         .report(ordinal)
         .and_then(|report| report.identity.broken.clone())
-        .unwrap_or_else(|| "it does not say why".to_owned());
+        .unwrap_or_else(|| "no reason given".to_owned());
     Verdict::Block(Hold::new(
         Reason::OnlyMemberBroken,
         format!(
-            "the data of {} cannot be read ({why}) and no other member has it: restore the volume of claim {}; or, {otherwise}",
+            "the data in pod {} is unreadable ({why}) and no other member has a copy; restore the volume of claim {}. Alternatively, {otherwise}",
             facts.pod(ordinal),
             facts.claim(ordinal)
         ),
@@ -186,9 +186,7 @@ fn lost(facts: Facts<'_>, cluster: &ClusterId) -> Verdict {
     }
     Verdict::Block(Hold::new(
         Reason::MembersLost,
-        format!(
-            "cluster {cluster} had members, and no volume holds its data any more: bring the volumes back; or, {GIVE_UP}"
-        ),
+        format!("no volume holds the data of cluster {cluster}; restore the volumes or, {GIVE_UP}"),
     ))
 }
 
@@ -206,7 +204,7 @@ fn no_leader(facts: Facts<'_>) -> Verdict {
     Verdict::Wait(Hold::new(
         Reason::NoLeader,
         format!(
-            "no member leads with a quorum behind it{unreachable}; nothing is removed, because an unreachable member may come back. If a majority of the volumes is lost for good, see `flower recover`"
+            "no leader has a quorum{unreachable}; waiting for members to return. If a majority of the volumes is permanently lost, see `flower recover`"
         ),
     ))
 }
@@ -218,12 +216,12 @@ fn silent_pods(facts: Facts<'_>) -> Option<Hold> {
                 facts.observed.pods.get(&ordinal),
                 facts.observed.nodes.get(&ordinal),
             ) {
-                (None, _) => "does not exist yet".to_owned(),
+                (None, _) => "has not been created (see the StatefulSet's events)".to_owned(),
                 (_, Some(NodeView::Reported(_))) => return None,
-                (_, Some(NodeView::Unreachable { why })) => format!("does not answer ({why})"),
+                (_, Some(NodeView::Unreachable { why })) => format!("is not responding ({why})"),
                 (Some(pod), None) => pod.waiting.as_ref().map_or_else(
                     || "has not started".to_owned(),
-                    |why| format!("waits ({why})"),
+                    |why| format!("is waiting ({why})"),
                 ),
             };
             Some(format!("{} {why}", facts.pod(ordinal)))
@@ -233,7 +231,8 @@ fn silent_pods(facts: Facts<'_>) -> Option<Hold> {
 }
 
 fn waiting(facts: Facts<'_>, what: &str) -> Verdict {
-    let message = silent_pods(facts).map_or_else(|| "pods start".to_owned(), |hold| hold.message);
+    let message =
+        silent_pods(facts).map_or_else(|| "pods are starting".to_owned(), |hold| hold.message);
     Verdict::Wait(Hold::new(
         Reason::WaitingForPods,
         format!("waiting {what}: {message}"),

@@ -24,7 +24,7 @@ pub fn settled(view: &RaftView) -> Verdict {
     if view.configuration.is_joint() || !view.configuration.committed {
         return Verdict::Block(Hold::new(
             Reason::ConfigurationChanging,
-            "a change of the configuration is being committed",
+            "a membership change is being committed",
         ));
     }
     let voters = view.voters();
@@ -33,7 +33,7 @@ pub fn settled(view: &RaftView) -> Verdict {
         return Verdict::Block(Hold::new(
             Reason::WouldLoseQuorum,
             format!(
-                "{together} of {} voters are together: waiting for the others",
+                "only {together} of {} voters are reachable; waiting for the others",
                 voters.len()
             ),
         ));
@@ -61,7 +61,7 @@ pub fn replace(facts: Facts<'_>, view: &RaftView) -> Verdict {
             return Verdict::Block(Hold::new(
                 Reason::WouldLoseQuorum,
                 format!(
-                    "member {member} of pod {} is to be replaced ({why}), but those that are left are no caught-up majority: waiting for the other members",
+                    "member {member} in pod {} must be replaced ({why}); waiting for a majority of the remaining voters to catch up",
                     facts.pod(*ordinal)
                 ),
             ));
@@ -77,10 +77,10 @@ pub fn replace(facts: Facts<'_>, view: &RaftView) -> Verdict {
 
 fn gone(report: &Report, member: MemberId) -> Option<&'static str> {
     if report.identity.lifecycle == Lifecycle::Broken {
-        return Some("its data cannot be read");
+        return Some("its data is unreadable");
     }
     match report.identity.member {
-        Some(now) if now != member => Some("its volume is gone"),
+        Some(now) if now != member => Some("its volume was lost"),
         _ => None,
     }
 }
@@ -91,7 +91,7 @@ pub(super) fn gone_with_its_node(facts: Facts<'_>, ordinal: Ordinal) -> Option<&
     claim
         .gone_with
         .is_some()
-        .then_some("the node that its volume was on no longer exists")
+        .then_some("the node that held its volume no longer exists")
 }
 
 /// Removes learners of ordinals that are no longer wanted.
@@ -104,7 +104,7 @@ pub fn drop_learners(facts: Facts<'_>, view: &RaftView) -> Verdict {
         Some((ordinal, member)) => Verdict::Do(Step::Remove {
             ordinal,
             member,
-            why: "the cluster is to be smaller",
+            why: "scaling down",
         }),
         None => Verdict::Pass,
     }
@@ -130,7 +130,7 @@ pub fn promote(facts: Facts<'_>, view: &RaftView) -> Verdict {
             return Verdict::Block(Hold::new(
                 Reason::WouldLoseQuorum,
                 format!(
-                    "pod {} could vote, but too few of the other voters are caught up to carry a larger quorum",
+                    "pod {} cannot be promoted until enough voters have caught up to form the larger quorum",
                     facts.pod(ordinal)
                 ),
             ));
@@ -144,19 +144,19 @@ fn lagging(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal, member: MemberId
     let how = match view.followers.get(&member) {
         Some(lag) => match &lag.image {
             Some(image) if image.total_bytes > 0 => format!(
-                "an image is {} % sent",
+                "snapshot transfer is {}% complete",
                 image.sent_bytes.min(image.total_bytes) * 100 / image.total_bytes / 10 * 10
             ),
-            Some(_) => "an image is being sent".to_owned(),
-            None if lag.matched.is_none() => "it has not answered the leader yet".to_owned(),
+            Some(_) => "a snapshot is being sent".to_owned(),
+            None if lag.matched.is_none() => "it has not responded to the leader yet".to_owned(),
             None => "it is receiving the log".to_owned(),
         },
-        None => "the leader does not know it yet".to_owned(),
+        None => "replication has not started yet".to_owned(),
     };
     Hold::new(
         Reason::LearnerBehind,
         format!(
-            "pod {} is catching up before it votes: {how}",
+            "pod {} is catching up before promotion: {how}",
             facts.pod(ordinal)
         ),
     )
@@ -180,7 +180,7 @@ pub fn join(facts: Facts<'_>, view: &RaftView) -> Verdict {
             return Verdict::Wait(Hold::new(
                 Reason::CatchingUp,
                 format!(
-                    "pod {} joins after pod {} has caught up: one image at a time",
+                    "pod {} will join after pod {} has caught up, because snapshots are sent one at a time",
                     facts.pod(ordinal),
                     facts.pod(at)
                 ),
@@ -258,18 +258,20 @@ pub fn missing(facts: Facts<'_>, view: &RaftView) -> Verdict {
 fn absent(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<String> {
     let name = facts.pod(ordinal);
     let Some(pod) = facts.observed.pods.get(&ordinal) else {
-        return Some(format!("pod {name} is being made"));
+        return Some(format!(
+            "pod {name} has not been created (see the StatefulSet's events)"
+        ));
     };
     if pod.terminating {
-        return Some(format!("pod {name} is stopping and comes back"));
+        return Some(format!("pod {name} is terminating and will be recreated"));
     }
     match facts.observed.nodes.get(&ordinal) {
         None => {
             let why = pod.waiting.as_deref().unwrap_or("it has not started");
-            return Some(format!("pod {name} does not run: {why}"));
+            return Some(format!("pod {name} is not running: {why}"));
         }
         Some(NodeView::Unreachable { why }) => {
-            return Some(format!("pod {name} does not answer ({why})"));
+            return Some(format!("pod {name} is not responding ({why})"));
         }
         Some(NodeView::Reported(_)) => {}
     }

@@ -39,5 +39,5 @@ pub(super) fn given_up(facts: Facts<'_>, ordinal: Ordinal) -> Option<&'static st
     let claim = facts.observed.claims.get(&ordinal)?;
     let group = facts.observed.group(facts.cluster.group)?;
     let listed = group.given_up_claims.contains(&claim.uid);
-    listed.then_some("the group was recovered without the member on it")
+    listed.then_some("the group was recovered without its member")
 }

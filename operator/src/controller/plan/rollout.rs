@@ -10,11 +10,12 @@ use super::{Facts, Hold, Step, Verdict, scale};
 use crate::{conditions::Reason, controller::raft_view::RaftView, names::Ordinal};
 
 /// With one voter.
-const ONLY_COPY: &str = "no other member has the data; set spec.replicas to 3, and the volume is replaced once new members have a copy, or save the data with `flower export`";
+const ONLY_COPY: &str = "no other member has the data; set spec.replicas to 3 to replicate it first, or save it with `flower export`";
 /// Without a leader.
-const NO_LEADER: &str = "no member leads, and what this one holds may be what is missing; once the others have a leader, the volume is replaced";
+const NO_LEADER: &str = "there is no leader and this member may be needed to elect one; the volume will be replaced once the others have a leader";
 /// When the others are no majority.
-const NEEDED: &str = "the other voters that answer and have caught up are no majority without it; once they are, the volume is replaced";
+const NEEDED: &str =
+    "the other healthy voters are not a majority; the volume will be replaced once they are";
 
 /// Why a pod must be restarted, if it must.
 pub fn stale(facts: Facts<'_>, ordinal: Ordinal) -> Option<&'static str> {
@@ -28,7 +29,7 @@ pub fn stale(facts: Facts<'_>, ordinal: Ordinal) -> Option<&'static str> {
     if let Some(wanted) = facts.observed.restarted_at()
         && pod.restarted_at.as_deref() != Some(wanted)
     {
-        return Some("a restart was asked for");
+        return Some("a restart was requested");
     }
     claim_goes(facts, ordinal).then_some("its volume claim was deleted")
 }
@@ -45,7 +46,7 @@ pub fn stuck(facts: Facts<'_>, view: Option<&RaftView>) -> Verdict {
         let orphaned = !pod.started && !facts.observed.claims.contains_key(ordinal);
         let why = match stale(facts, *ordinal) {
             Some(why) => why,
-            None if orphaned => "its volume claim is gone",
+            None if orphaned => "its volume claim no longer exists",
             None => continue,
         };
         let way_out = match view {
@@ -99,7 +100,7 @@ fn keep(facts: Facts<'_>, ordinal: Ordinal, way_out: &str) -> Hold {
     Hold::new(
         Reason::ClaimDeletedInUse,
         format!(
-            "claim {claim} was deleted, and its volume goes with pod {pod}, which is therefore not restarted: {way_out}; before anything else ends the pod, set the reclaim policy of {volume} to Retain",
+            "claim {claim} was deleted, so restarting pod {pod} would destroy its volume: {way_out}. To protect the data meanwhile, set the reclaim policy of {volume} to Retain",
         ),
     )
 }
@@ -130,13 +131,13 @@ pub fn next(facts: Facts<'_>, view: &RaftView) -> Verdict {
             return Verdict::Block(Hold::new(
                 Reason::WouldLoseQuorum,
                 format!(
-                    "pod {} is to be restarted, but the group would have no caught-up majority meanwhile",
+                    "restarting pod {} would lose the quorum; waiting for the other voters to catch up",
                     facts.pod(candidate.ordinal)
                 ),
             ));
         }
         if id == view.leader && !alone {
-            return scale::transfer(facts, view, "its pod is to be restarted", |_| true);
+            return scale::transfer(facts, view, "the leader's pod needs a restart", |_| true);
         }
     }
     if claim_goes(facts, candidate.ordinal) && needed(facts, view, candidate.ordinal) {
@@ -208,21 +209,21 @@ fn others(facts: Facts<'_>, view: &RaftView, target: Ordinal) -> Option<Hold> {
             let pod = facts.observed.pods.get(&ordinal);
             let member = view.member_at(ordinal, facts.observed.member(ordinal));
             let what = match (pod, member) {
-                (None, _) => "does not exist yet",
-                (Some(pod), _) if pod.terminating => "is stopping",
+                (None, _) => "has not been created (see the StatefulSet's events)",
+                (Some(pod), _) if pod.terminating => "is terminating",
                 // What one that follows holds of the log is looked at below.
                 (Some(pod), _) if !pod.ready && !awaits_cure(facts, view, ordinal) => {
                     "is not ready"
                 }
                 (_, None) => "is not a member yet",
-                (_, Some(id)) if !voters.contains(&id) => "does not vote yet",
+                (_, Some(id)) if !voters.contains(&id) => "is not a voter yet",
                 (_, Some(id)) if !view.caught_up(id) => "has not caught up",
                 _ => return None,
             };
             Some(Hold::new(
                 Reason::MemberUnhealthy,
                 format!(
-                    "pod {} is to be restarted after pod {}, which {what}",
+                    "the restart of pod {} is waiting for pod {}, which {what}",
                     facts.pod(target),
                     facts.pod(ordinal)
                 ),

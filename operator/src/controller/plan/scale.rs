@@ -52,14 +52,14 @@ pub fn shrink(facts: Facts<'_>, view: &RaftView) -> Verdict {
         return Verdict::Wait(Hold::new(
             Reason::Scaling,
             format!(
-                "pod {} still votes until the pods below {} all do",
+                "pod {} remains a voter until the first {} pods are all voters",
                 facts.pod(ordinal),
                 facts.cluster.replicas
             ),
         ));
     }
     if member == view.leader {
-        return transfer(facts, view, "its pod is to go", |to| {
+        return transfer(facts, view, "the leader's pod is being removed", |to| {
             to < facts.cluster.replicas
         });
     }
@@ -67,7 +67,7 @@ pub fn shrink(facts: Facts<'_>, view: &RaftView) -> Verdict {
         return Verdict::Block(Hold::new(
             Reason::WouldLoseQuorum,
             format!(
-                "pod {} is to go, but those that are left are no caught-up majority: waiting for the other members",
+                "removing pod {} would lose the quorum; waiting for the other voters to catch up",
                 facts.pod(ordinal)
             ),
         ));
@@ -75,7 +75,7 @@ pub fn shrink(facts: Facts<'_>, view: &RaftView) -> Verdict {
     Verdict::Do(Step::Remove {
         ordinal,
         member,
-        why: "the cluster is to be smaller",
+        why: "scaling down",
     })
 }
 
@@ -110,7 +110,7 @@ pub fn transfer(
         None => Verdict::Block(Hold::new(
             Reason::NoTransferTarget,
             format!(
-                "pod {} leads and {why}, but no other voter is ready and caught up to take over",
+                "cannot transfer leadership from pod {} ({why}): no other voter is ready and caught up",
                 facts.pod(view.leader_ordinal)
             ),
         )),

@@ -181,7 +181,7 @@ impl fmt::Display for Step {
             Self::Adopt { cluster } => write!(f, "adopt cluster {cluster} from the volumes"),
             Self::SaveRecovery { number, claims } => write!(
                 f,
-                "note recovery {number} of the group, and that {} volumes are given up",
+                "record recovery {number} and mark {} volumes for replacement",
                 claims.len()
             ),
             Self::Bootstrap { cluster, member } => {
@@ -191,7 +191,7 @@ impl fmt::Display for Step {
                 write!(f, "add member {member} (pod {ordinal}) as a learner")
             }
             Self::Promote { ordinal, member } => {
-                write!(f, "make member {member} (pod {ordinal}) a voter")
+                write!(f, "promote member {member} (pod {ordinal}) to voter")
             }
             Self::Transfer {
                 ordinal,
@@ -200,7 +200,7 @@ impl fmt::Display for Step {
             } => {
                 write!(
                     f,
-                    "hand leadership to member {member} (pod {ordinal}): {why}"
+                    "transfer leadership to member {member} (pod {ordinal}): {why}"
                 )
             }
             Self::Remove {
@@ -212,12 +212,12 @@ impl fmt::Display for Step {
             }
             Self::MarkFormed => f.write_str("mark the group as formed"),
             Self::NoteGeneration => {
-                f.write_str("let the group know this generation of the FlowerCluster")
+                f.write_str("record the FlowerCluster's generation in the group")
             }
             Self::Deploy { hash } => write!(f, "deploy bundle {}", hash.get(..12).unwrap_or(hash)),
-            Self::ReleaseApp => f.write_str(
-                "let `flower deploy` change the application, which the spec no longer names",
-            ),
+            Self::ReleaseApp => {
+                f.write_str("allow `flower deploy`, because spec.app is no longer set")
+            }
             Self::DeleteClaim { ordinal, why, .. } => {
                 write!(f, "delete the volume claim of pod {ordinal}: {why}")
             }

@@ -32,7 +32,7 @@ pub fn wipe(facts: Facts<'_>, view: &RaftView) -> Verdict {
                         ordinal,
                         uid: pod.uid.clone(),
                         evict: false,
-                        why: "its volume is being exchanged",
+                        why: "its volume is being replaced",
                     });
                 }
                 // A pod that does not end must not keep another one's volume from going.
@@ -40,10 +40,7 @@ pub fn wipe(facts: Facts<'_>, view: &RaftView) -> Verdict {
                     waits.get_or_insert_with(|| {
                         Hold::new(
                             Reason::Replacing,
-                            format!(
-                                "the volume of pod {} is being exchanged",
-                                facts.pod(ordinal)
-                            ),
+                            format!("the volume of pod {} is being replaced", facts.pod(ordinal)),
                         )
                     });
                 }
@@ -73,7 +70,7 @@ fn useless(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<&'stat
         // Its member was removed before, or it never was one. Not while the others could
         // turn out to need what might be rescued from it.
         Lifecycle::Broken if view.quorum() => {
-            Some("its data cannot be read, and the group has it elsewhere")
+            Some("its data is unreadable and other members have a copy")
         }
         Lifecycle::Broken => None,
         Lifecycle::Member | Lifecycle::Removed => {
@@ -106,7 +103,7 @@ pub fn leftovers(facts: Facts<'_>, view: &RaftView) -> Verdict {
     if let Some(ordinal) = observed.pods.keys().find(|ordinal| **ordinal >= wanted) {
         return Verdict::Wait(Hold::new(
             Reason::Scaling,
-            format!("pod {} is going", facts.pod(*ordinal)),
+            format!("pod {} is being removed", facts.pod(*ordinal)),
         ));
     }
     let leftover = observed.claims.iter().find(|(ordinal, claim)| {
@@ -126,7 +123,7 @@ pub fn leftovers(facts: Facts<'_>, view: &RaftView) -> Verdict {
         return Verdict::Wait(Hold::new(
             Reason::Scaling,
             format!(
-                "claim {} is deleted once the StatefulSet is smaller",
+                "claim {} will be deleted after the StatefulSet has scaled down",
                 facts.claim(*ordinal)
             ),
         ));
@@ -134,6 +131,6 @@ pub fn leftovers(facts: Facts<'_>, view: &RaftView) -> Verdict {
     Verdict::Do(Step::DeleteClaim {
         ordinal: *ordinal,
         uid: claim.uid.clone(),
-        why: "its member was removed, the cluster is smaller",
+        why: "its member was removed by a scale-down",
     })
 }

@@ -25,7 +25,7 @@ pub(super) fn resources(given: &Resources) -> Result<(ResourceRequirements, u64)
                 return refuse(
                     Reason::QuantityInvalid,
                     format!(
-                        "spec.resources.{field}.{resource} is '{amount}', which is no quantity such as 512Mi or 0.5"
+                        "spec.resources.{field}.{resource} '{amount}' is not a valid quantity; use a value such as 512Mi or 0.5"
                     ),
                 );
             }
@@ -58,7 +58,7 @@ pub(super) fn resources(given: &Resources) -> Result<(ResourceRequirements, u64)
     let Some(bytes) = limit.bytes() else {
         return refuse(
             Reason::QuantityInvalid,
-            format!("spec.resources.limits.memory is '{limit}', more than can be counted in bytes"),
+            format!("spec.resources.limits.memory '{limit}' is too large; check the unit"),
         );
     };
     let typed = |amounts: BTreeMap<String, Amount>| {
@@ -96,7 +96,7 @@ pub(super) fn cache_policy(cache: &Cache) -> Result<CachePolicy, Refusal> {
             if cache.page_cache_bytes.is_some() || cache.value_cache_bytes.is_some() {
                 return refuse(
                     Reason::CacheInvalid,
-                    "spec.cache.mode is Auto, which sizes the caches from resources.limits.memory: set it to Fixed to give pageCacheBytes and valueCacheBytes",
+                    "pageCacheBytes and valueCacheBytes require spec.cache.mode Fixed; Auto sizes the caches from resources.limits.memory",
                 );
             }
             Ok(CachePolicy::Auto { headroom_percent })
@@ -106,7 +106,7 @@ pub(super) fn cache_policy(cache: &Cache) -> Result<CachePolicy, Refusal> {
                 Some(amount) => bytes_within(&format!("cache.{field}"), amount, &allowed),
                 None => refuse(
                     Reason::CacheInvalid,
-                    format!("spec.cache.mode is Fixed: set spec.cache.{field} too"),
+                    format!("spec.cache.{field} is required when spec.cache.mode is Fixed"),
                 ),
             };
             let (pages, values) = (&cache.page_cache_bytes, &cache.value_cache_bytes);
