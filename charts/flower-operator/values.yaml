@@ -1,28 +1,39 @@
-# Replicas of the operator. One works, the others wait for its Lease.
+# Operator replicas. One holds the leader election Lease; the others are standbys.
 replicas: 2
 
 image:
   repository: flowerdb.dev/flower-operator
-  # The chart's appVersion when empty.
+  # Defaults to the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
 
 imagePullSecrets: []
 
-# Image of clusters whose spec names none; recorded in their status, so that a change here
-# never restarts a cluster that exists.
+# Default database image for new clusters without spec.image. Existing clusters keep theirs.
 nodeImage:
   repository: flowerdb.dev/flower
   tag: ""
 
-# Namespaces in which FlowerClusters are run; all when empty. With names, the operator gets
-# Roles in those namespaces, and of a ClusterRole only what volumesRole says.
+# Namespaces to watch; all if empty. If set, the operator gets a Role in each of them instead
+# of its main ClusterRole.
 watchNamespaces: []
 
-# A ClusterRole to read PersistentVolumes and to list nodes, which no Role can allow: a member
-# whose node was deleted for good is replaced. Without it, its pod waits for that node for ever.
+# A ClusterRole to read PersistentVolumes and list nodes. The operator needs it to replace a
+# member whose local volume was on a deleted node.
 volumesRole:
   enabled: true
+
+# ClusterRoles that add FlowerClusters to the built-in view, edit and admin roles. Skipped in a
+# fully namespaced installation (watchNamespaces set and volumesRole disabled).
+aggregatedRoles:
+  enabled: true
+
+# User and group IDs of the operator and of the `helm test` pods. Set each to null where the
+# platform assigns IDs, as OpenShift does. A FlowerCluster has its own spec.pod.securityContext.
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
 
 nameOverride: ""
 fullnameOverride: ""
@@ -37,7 +48,7 @@ resources:
   limits:
     memory: 128Mi
 
-# Filter of the logs, such as info or flower_operator=debug.
+# Log filter, such as info or flower_operator=debug.
 logFilter: info,kube_runtime=warn
 
 # Additional environment variables of the operator.
@@ -55,24 +66,26 @@ podDisruptionBudget:
   enabled: true
 
 monitoring:
-  # Made only where the CRD of PodMonitor exists.
+  # Created only if the PodMonitor CRD is installed. The labels also go on the PodMonitor of
+  # every FlowerCluster. For kube-prometheus-stack, set `release` to its Helm release name.
   podMonitor:
     enabled: true
     labels: {}
-  # Made only where the CRD of PrometheusRule exists.
+  # Created only if the PrometheusRule CRD is installed. kube-prometheus-stack needs the
+  # `release` label here too.
   rules:
     enabled: true
     labels: {}
-    # Where runbooks are; the alert's name and .md are appended.
+    # Base URL of the runbooks. Each alert links to ALERT.md under it.
     runbookBase: https://flowerdb.dev/docs/runbooks
-  # Grafana dashboards, found by the sidecar by this label.
+  # ConfigMaps with Grafana dashboards. The Grafana sidecar selects them by these labels.
   dashboards:
     enabled: true
     labels:
       grafana_dashboard: "1"
     annotations: {}
 
-# The cluster that `helm test` brings up, calls and takes down.
+# The temporary cluster created by `helm test`.
 test:
   storage: 1Gi
   storageClassName: ""

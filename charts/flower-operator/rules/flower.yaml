@@ -4,7 +4,7 @@ groups:
   - name: flower
     rules:
       - alert: FlowerNoLeader
-        # Either the members say so, or the operator does when no member can be scraped.
+        # The operator's gauge covers the case in which no member can be scraped.
         expr: |
           max by (namespace, flower_cluster, flower_group) (flower_is_leader) == 0
           or
@@ -14,7 +14,7 @@ groups:
           severity: critical
         annotations:
           summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
-          description: No member leads with a quorum behind it. Mutations and fresh reads are refused.
+          description: No leader has a quorum. Mutations and fresh reads are refused.
           runbook_url: RUNBOOKS/FlowerNoLeader.md
       - alert: FlowerQuorumAtRisk
         expr: |
@@ -25,8 +25,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} survives no further failure
-          description: Just a majority of the voters is together. One more failure stops mutations.
+          summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
+          description: Only a bare majority of the voters is healthy. One more failure stops mutations.
           runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
       - alert: FlowerDiskFull
         expr: flower_disk_free_bytes < 2 * flower_disk_reserve_bytes
@@ -44,7 +44,7 @@ groups:
           severity: critical
         annotations:
           summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is full
-          description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused when the leader or a majority is.'
+          description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused if the leader or a majority is out of space.'
           runbook_url: RUNBOOKS/FlowerDiskFull.md
       - alert: FlowerRssNearLimit
         expr: flower_resident_bytes / flower_cgroup_limit_bytes > 0.9
@@ -53,12 +53,15 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit'
-          description: The resident set is near the container's limit. At the limit the kernel ends the process.
+          description: Resident memory is close to the container limit, at which the process is OOM-killed.
           runbook_url: RUNBOOKS/FlowerRssNearLimit.md
       - alert: FlowerOOMKilled
-        # A new container has a new cgroup, whose count begins at 0: the kubelet's word, by
-        # kube-state-metrics, tells of a whole container; the node's own of a part of it.
+        # The operator's count persists across failovers, so it is compared across its replicas. The
+        # node counts only kills that its container survives. kube-state-metrics is optional.
         expr: |
+          max by (namespace, flower_cluster) (flower_operator_cluster_oom_kills_total)
+            > min by (namespace, flower_cluster) (min_over_time(flower_operator_cluster_oom_kills_total[10m]))
+          or
           increase(flower_oom_kills_total[10m]) > 0
           or
           (
@@ -69,8 +72,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: '{{ $labels.namespace }}/{{ $labels.pod }} was ended for want of memory'
-          description: The kernel ended a process of this container because its memory limit was reached.
+          summary: '{{ $labels.namespace }}/{{ or $labels.pod $labels.flower_cluster }} had an OOM kill'
+          description: The kernel killed a process in a database container that ran out of memory.
           runbook_url: RUNBOOKS/FlowerOOMKilled.md
       - alert: FlowerOperatorDown
         expr: absent(flower_operator_is_leader == 1)
@@ -78,6 +81,6 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: No Flower operator works
-          description: No replica of the operator holds its Lease. Clusters go on serving; nothing is healed, scaled or deployed.
+          summary: The Flower operator is down
+          description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
           runbook_url: RUNBOOKS/FlowerOperatorDown.md

@@ -25,14 +25,24 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 
+{{/* The IDs in podSecurityContext that are not null, as YAML lines. */}}
+{{- define "flower-operator.ids" -}}
+{{- $lines := list -}}
+{{- range $field, $id := .Values.podSecurityContext -}}
+{{- if not (kindIs "invalid" $id) -}}
+{{- $lines = append $lines (printf "%s: %d" $field (int64 $id)) -}}
+{{- end -}}
+{{- end -}}
+{{- join "\n" $lines -}}
+{{- end -}}
+
 {{- define "flower-operator.nodeImage" -}}
 {{ .Values.nodeImage.repository }}:{{ .Values.nodeImage.tag | default .Chart.AppVersion }}
 {{- end -}}
 
 {{/* What the operator may read of what is in no namespace, each rule with its reason. */}}
 {{- define "flower-operator.clusterRules" -}}
-# Where a volume can be used, and whether that node still exists: a member whose node was
-# deleted for good is replaced. Without these two rules it waits for its node for ever.
+# Detect a local volume whose node was deleted, so that its member can be replaced.
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get]
@@ -43,54 +53,52 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 
 {{/* What the operator may do with objects of a namespace, each rule with its reason. */}}
 {{- define "flower-operator.rules" -}}
-# The objects that the operator works for.
+# Reconcile FlowerClusters. Patch is for the finalizer.
 - apiGroups: [flowerdb.dev]
   resources: [flowerclusters]
-  verbs: [get, list, watch]
-# What it says of them; written as a whole under its resourceVersion.
+  verbs: [get, list, watch, patch]
+# Write their status.
 - apiGroups: [flowerdb.dev]
   resources: [flowerclusters/status]
   verbs: [update]
-# The pods' controller. Made and kept by server-side apply, which asks for create and patch.
+# Manage the StatefulSet. Server-side apply needs both create and patch.
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch]
-# Client, leader and peer Services; the pods' identity, which has no token.
+# Manage the client, leader and peer Services and the pods' ServiceAccount.
 - apiGroups: [""]
   resources: [services, serviceaccounts]
   verbs: [get, list, watch, create, patch]
-# Drains take at most one member at a time.
+# Limit drains to one member at a time.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, list, watch, create, patch]
-# Members are watched, labelled with their role, and restarted when they are not ready.
+# Watch and label pods, and restart unready ones. Create is used only for dry runs, to check
+# that a replacement would be admitted.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [list, watch, patch, delete]
-# Members that are ready are restarted by eviction, so that the budget is asked.
+  verbs: [list, watch, create, patch, delete]
+# Restart ready pods by eviction, which respects the disruption budget.
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Volumes are watched, owned when spec.volumeClaims.whenDeleted says so, and deleted once
-# their member has left the group.
+# Set the labels and owners of claims, and delete those of removed members.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, watch, patch, delete]
-# Bundles of applications. Only metadata is watched; the one that a spec names is read.
+# Read application bundles. Only metadata is watched.
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch]
-# Tokens: the Secret that a spec names is read; one is made when none is named. No list, so
-# that the operator sees no other Secret.
+# Read or generate the token Secret, and set the labels and owner of a generated one.
 - apiGroups: [""]
   resources: [secrets]
-  verbs: [get, create]
-# What happened, for kubectl describe.
+  verbs: [get, create, patch]
+# Publish events.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# Scraping of the members, where Prometheus' operator is installed; deleted when
-# spec.monitoring.podMonitor is set to false.
+# Manage each cluster's PodMonitor.
 - apiGroups: [monitoring.coreos.com]
   resources: [podmonitors]
   verbs: [get, create, patch, delete]

@@ -26,8 +26,9 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
+        {{- with include "flower-operator.ids" . }}
+        {{- . | nindent 8 }}
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       {{- with .Values.imagePullSecrets }}
@@ -84,6 +85,14 @@ spec:
               value: {{ include "flower-operator.nodeImage" . }}
             - name: FLOWER_OPERATOR_LOG
               value: {{ .Values.logFilter | quote }}
+            {{- with .Values.monitoring.podMonitor.labels }}
+            {{- $pairs := list }}
+            {{- range $key, $value := . }}
+            {{- $pairs = append $pairs (printf "%s=%s" $key $value) }}
+            {{- end }}
+            - name: FLOWER_OPERATOR_POD_MONITOR_LABELS
+              value: {{ join "," $pairs | quote }}
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -18,7 +18,7 @@ tests:
           - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders, flower_group: "0" }
             exp_annotations:
               summary: Flower cluster shop/orders has no leader
-              description: No member leads with a quorum behind it. Mutations and fresh reads are refused.
+              description: No leader has a quorum. Mutations and fresh reads are refused.
               runbook_url: RUNBOOKS/FlowerNoLeader.md
       - { eval_time: 4m, alertname: FlowerNoLeader, exp_alerts: [] }
   - name: NoLeader, told by the operator when no member answers
@@ -33,7 +33,7 @@ tests:
           - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
             exp_annotations:
               summary: Flower cluster shop/orders has no leader
-              description: No member leads with a quorum behind it. Mutations and fresh reads are refused.
+              description: No leader has a quorum. Mutations and fresh reads are refused.
               runbook_url: RUNBOOKS/FlowerNoLeader.md
   - name: QuorumAtRisk, and not for one replica
     interval: 15s
@@ -53,8 +53,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
             exp_annotations:
-              summary: Flower cluster shop/orders survives no further failure
-              description: Just a majority of the voters is together. One more failure stops mutations.
+              summary: Flower cluster shop/orders cannot tolerate another failure
+              description: Only a bare majority of the voters is healthy. One more failure stops mutations.
               runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
   - name: DiskFull warns first and is critical below the reserve
     interval: 1m
@@ -84,7 +84,7 @@ tests:
           - exp_labels: { severity: critical, namespace: shop, pod: orders-g0-0 }
             exp_annotations:
               summary: The volume of shop/orders-g0-0 is full
-              description: 32MiB are free, below the reserve. Mutations are refused when the leader or a majority is.
+              description: 32MiB are free, below the reserve. Mutations are refused if the leader or a majority is out of space.
               runbook_url: RUNBOOKS/FlowerDiskFull.md
   - name: RssNearLimit
     interval: 1m
@@ -101,7 +101,7 @@ tests:
           - exp_labels: { severity: warning, namespace: shop, pod: orders-g0-0 }
             exp_annotations:
               summary: shop/orders-g0-0 uses 95% of its memory limit
-              description: The resident set is near the container's limit. At the limit the kernel ends the process.
+              description: Resident memory is close to the container limit, at which the process is OOM-killed.
               runbook_url: RUNBOOKS/FlowerRssNearLimit.md
   - name: OOMKilled, and not for a plain restart
     interval: 1m
@@ -121,8 +121,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: shop, pod: orders-g0-0, container: flower }
             exp_annotations:
-              summary: shop/orders-g0-0 was ended for want of memory
-              description: The kernel ended a process of this container because its memory limit was reached.
+              summary: shop/orders-g0-0 had an OOM kill
+              description: The kernel killed a process in a database container that ran out of memory.
               runbook_url: RUNBOOKS/FlowerOOMKilled.md
   - name: OOMKilled, counted by the node
     interval: 1m
@@ -136,9 +136,27 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: shop, pod: orders-g0-0 }
             exp_annotations:
-              summary: shop/orders-g0-0 was ended for want of memory
-              description: The kernel ended a process of this container because its memory limit was reached.
+              summary: shop/orders-g0-0 had an OOM kill
+              description: The kernel killed a process in a database container that ran out of memory.
               runbook_url: RUNBOOKS/FlowerOOMKilled.md
+  - name: OOMKilled, counted by the operator, and not for a failover
+    interval: 1m
+    input_series:
+      - series: flower_operator_cluster_oom_kills_total{namespace="shop", flower_cluster="orders", pod="operator-a"}
+        values: 2x3 stale
+      - series: flower_operator_cluster_oom_kills_total{namespace="shop", flower_cluster="orders", pod="operator-b"}
+        values: _x4 2x2 3x20
+    alert_rule_test:
+      - { eval_time: 5m, alertname: FlowerOOMKilled, exp_alerts: [] }
+      - eval_time: 8m
+        alertname: FlowerOOMKilled
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: shop/orders had an OOM kill
+              description: The kernel killed a process in a database container that ran out of memory.
+              runbook_url: RUNBOOKS/FlowerOOMKilled.md
+      - { eval_time: 20m, alertname: FlowerOOMKilled, exp_alerts: [] }
   - name: OperatorDown
     interval: 30s
     input_series:
@@ -153,6 +171,6 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical }
             exp_annotations:
-              summary: No Flower operator works
-              description: No replica of the operator holds its Lease. Clusters go on serving; nothing is healed, scaled or deployed.
+              summary: The Flower operator is down
+              description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
               runbook_url: RUNBOOKS/FlowerOperatorDown.md

@@ -42,6 +42,9 @@ spec:
     {{- with .Values.test.storageClassName }}
     storageClassName: {{ . }}
     {{- end }}
+  pod:
+    securityContext:
+      {{- include "flower-operator.ids" . | default "{}" | nindent 6 }}
   volumeClaims:
     whenDeleted: Delete
   monitoring:
@@ -77,9 +80,9 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
+        {{- with include "flower-operator.ids" . }}
+        {{- . | nindent 8 }}
+        {{- end }}
         seccompProfile:
           type: RuntimeDefault
       {{- with .Values.imagePullSecrets }}
