@@ -38,3 +38,14 @@
   old: { storage: { storageClassName: fast } }
   spec: { storage: { storageClassName: slow } }
   accepted: false
+- { case: a size in another unit, old: { storage: { size: 1Gi } }, spec: { storage: { size: 1024Mi } }, accepted: true }
+- { case: a size as an integer, old: { storage: { size: 1Gi } }, spec: { storage: { size: 1073741824 } }, accepted: true }
+- { case: half a byte, spec: { storage: { size: 500m } }, accepted: false }
+- { case: a size without a unit, spec: { storage: { size: 10 } }, accepted: false }
+- { case: an absurd size, spec: { storage: { size: 1Ei } }, accepted: false }
+- { case: a fractional CPU, spec: { resources: { requests: { cpu: 0.5 } } }, accepted: true }
+- { case: an exponent, spec: { resources: { limits: { memory: "1e9" } } }, accepted: true }
+- { case: omitted IDs, spec: { pod: { securityContext: {} } }, accepted: true }
+- { case: a common label, spec: { commonLabels: { app.kubernetes.io/part-of: shop } }, accepted: true }
+- { case: a reserved common label, spec: { commonLabels: { app.kubernetes.io/name: x } }, accepted: false }
+- { case: a reserved common annotation, spec: { commonAnnotations: { flowerdb.dev/x: "1" } }, accepted: false }

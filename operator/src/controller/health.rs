@@ -166,6 +166,9 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
         Step::Deploy { .. } | Step::ReleaseApp => Some(Reason::Deploying),
     };
     match (reason, hold) {
+        (_, Some(hold)) if hold.reason == Reason::PodRejected => {
+            (true, hold.reason, hold.message.clone())
+        }
         (Some(reason), _) => (true, reason, inputs.plan.step.to_string()),
         (None, Some(hold)) if hold.is_progress() => (true, hold.reason, hold.message.clone()),
         (None, Some(hold)) => (false, hold.reason, hold.message.clone()),

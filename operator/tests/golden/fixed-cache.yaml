@@ -210,7 +210,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: eaf1c4816cf14140
+    flowerdb.dev/applied-hash: 7ec08c9133b51af6
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -238,16 +238,18 @@ spec:
         flowerdb.dev/group: '0'
       annotations:
         flowerdb.dev/template-hash: b13a52e955b925f5
+        flowerdb.dev/template-value-hash: be78fe26e13aa22f
+        kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        runAsNonRoot: true
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
@@ -270,6 +272,11 @@ spec:
         args:
         - serve
         env:
+        - name: POD_OWN_NAMESPACE
+          valueFrom:
+            fieldRef:
+              apiVersion: v1
+              fieldPath: metadata.namespace
         - name: POD_NAME
           valueFrom:
             fieldRef:
@@ -282,7 +289,7 @@ spec:
         - name: FLOWER_GROUP
           value: '0'
         - name: FLOWER_ADVERTISE
-          value: $(POD_NAME).orders-g0-peers.shop.svc:7701
+          value: $(POD_NAME).orders-g0-peers.$(POD_OWN_NAMESPACE).svc:7701
         - name: FLOWER_AUTH_DIR
           value: /etc/flower/auth
         - name: FLOWER_CACHE_MODE
@@ -369,6 +376,16 @@ spec:
           secretName: orders-auth
       - name: tmp
         emptyDir: {}
+      topologySpreadConstraints:
+      - maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/instance: orders
+            app.kubernetes.io/name: flower
+            flowerdb.dev/cluster: orders
+            flowerdb.dev/group: '0'
   volumeClaimTemplates:
   - metadata:
       name: data

@@ -210,7 +210,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: f03ea3cffd0d1863
+    flowerdb.dev/applied-hash: 5b3cf26972aa0863
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -240,16 +240,18 @@ spec:
       annotations:
         note: x
         flowerdb.dev/template-hash: a08bc66965e38ebb
+        flowerdb.dev/template-value-hash: cd8eb012a66c611d
+        kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        runAsNonRoot: true
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
@@ -272,6 +274,11 @@ spec:
         args:
         - serve
         env:
+        - name: POD_OWN_NAMESPACE
+          valueFrom:
+            fieldRef:
+              apiVersion: v1
+              fieldPath: metadata.namespace
         - name: POD_NAME
           valueFrom:
             fieldRef:
@@ -284,7 +291,7 @@ spec:
         - name: FLOWER_GROUP
           value: '0'
         - name: FLOWER_ADVERTISE
-          value: $(POD_NAME).orders-g0-peers.shop.svc:7701
+          value: $(POD_NAME).orders-g0-peers.$(POD_OWN_NAMESPACE).svc:7701
         - name: FLOWER_AUTH_DIR
           value: /etc/flower/auth
         - name: FLOWER_CACHE_MODE

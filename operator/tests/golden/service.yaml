@@ -212,7 +212,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: ac81d36168c43a69
+    flowerdb.dev/applied-hash: 7a03e7325c1241b5
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -240,16 +240,18 @@ spec:
         flowerdb.dev/group: '0'
       annotations:
         flowerdb.dev/template-hash: 5392a1fdaa744a95
+        flowerdb.dev/template-value-hash: 082e74f353382cc3
+        kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 60
       securityContext:
-        runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
+        runAsNonRoot: true
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
@@ -272,6 +274,11 @@ spec:
         args:
         - serve
         env:
+        - name: POD_OWN_NAMESPACE
+          valueFrom:
+            fieldRef:
+              apiVersion: v1
+              fieldPath: metadata.namespace
         - name: POD_NAME
           valueFrom:
             fieldRef:
@@ -284,7 +291,7 @@ spec:
         - name: FLOWER_GROUP
           value: '0'
         - name: FLOWER_ADVERTISE
-          value: $(POD_NAME).orders-g0-peers.shop.svc:7701
+          value: $(POD_NAME).orders-g0-peers.$(POD_OWN_NAMESPACE).svc:7701
         - name: FLOWER_AUTH_DIR
           value: /etc/flower/auth
         - name: FLOWER_CACHE_MODE
@@ -365,6 +372,16 @@ spec:
           secretName: orders-auth
       - name: tmp
         emptyDir: {}
+      topologySpreadConstraints:
+      - maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            app.kubernetes.io/instance: orders
+            app.kubernetes.io/name: flower
+            flowerdb.dev/cluster: orders
+            flowerdb.dev/group: '0'
   volumeClaimTemplates:
   - metadata:
       name: data

@@ -202,3 +202,23 @@ async fn the_role_allows_what_is_called_and_little_more() {
         .collect();
     assert!(unused.is_empty(), "nobody uses {unused:?}");
 }
+
+/// A restarted pod has a new `instance` label, so an unaggregated query grows a series each time.
+#[test]
+fn every_panel_aggregates() {
+    for name in ["cluster", "footprint"] {
+        let text = file(&format!("charts/flower-operator/dashboards/{name}.json"));
+        let queries: Vec<&str> = text
+            .lines()
+            .filter_map(|line| line.trim().strip_prefix("\"expr\": \""))
+            .collect();
+        assert!(queries.len() > 20);
+        for query in queries {
+            let aggregates = ["sum", "max", "min", "count", "histogram_quantile"];
+            assert!(
+                aggregates.iter().any(|one| query.starts_with(one)),
+                "{query}"
+            );
+        }
+    }
+}

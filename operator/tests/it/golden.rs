@@ -172,3 +172,22 @@ fn every_kind_that_is_built_is_read_first_and_in_order() {
     sorted.sort();
     assert_eq!(order, sorted, "pods come last");
 }
+
+/// A different hash would restart every pod when the operator is upgraded or rolled back.
+#[test]
+fn template_hashes_match_the_released_operator() {
+    let released = [
+        "5392a1fdaa744a95",
+        "5392a1fdaa744a95",
+        "b13a52e955b925f5",
+        "a08bc66965e38ebb",
+        "5392a1fdaa744a95",
+    ];
+    for ((name, spec), hash) in specs().into_iter().zip(released) {
+        assert_eq!(
+            statefulset::template_hash(&validated("orders", spec)),
+            hash,
+            "{name}"
+        );
+    }
+}

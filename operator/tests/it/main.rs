@@ -2,15 +2,19 @@
 
 mod conditions;
 mod controller;
+mod copies;
 mod crd;
 mod docs;
 mod fuzz;
 mod golden;
 mod membership;
+mod ownership;
 mod plan;
+mod pods;
 mod reconcile;
 mod recovery;
 mod refused;
+mod risks;
 mod rollout;
 mod support;
 mod web;

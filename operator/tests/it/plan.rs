@@ -773,7 +773,7 @@ fn the_group_knows_a_generation_before_a_pod_is_restarted_for_it() {
 #[test]
 fn the_only_member_is_given_up_with_its_flower_cluster() {
     let whole = "delete this FlowerCluster and its claims and apply it again";
-    let claim = "delete the claim and the pod to begin with an empty one";
+    let claim = "delete the claim and the pod to start with an empty volume";
     let broken = |mut case: Case| {
         case.node(0).identity.lifecycle = Lifecycle::Broken;
         case.node(0).role = Role::None;

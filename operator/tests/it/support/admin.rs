@@ -8,8 +8,8 @@ use flower_api::{
     admin::{AdminError, Done, Fence, code},
     ids::{ClusterId, GroupId, MemberId, Revision},
     report::{
-        ConfigVersion, Configuration, DeploymentInfo, Disk, FollowerLag, Footprint, Identity,
-        Lifecycle, Positions, Report, Role, StoredOwner,
+        ConfigVersion, Configuration, CopiedData, DeploymentInfo, Disk, FollowerLag, Footprint,
+        Identity, Lifecycle, Positions, Report, Role, StoredOwner,
     },
     wire::Problem,
 };
@@ -40,6 +40,10 @@ pub struct Node {
     pub formed: bool,
     /// Images that it received.
     pub images: u64,
+    /// Set, along with `broken`, on a copied volume.
+    pub copy: Option<CopiedData>,
+    /// Free space on its volume.
+    pub free_bytes: u64,
 }
 
 /// All nodes, by the address that pods have.
@@ -89,6 +93,8 @@ impl Group {
                 managed_by: None,
                 formed: false,
                 images: 0,
+                copy: None,
+                free_bytes: 1 << 29,
             },
         );
         member
@@ -243,7 +249,7 @@ impl Group {
             footprint: footprint(),
             disk: Disk {
                 capacity_bytes: 1 << 30,
-                free_bytes: 1 << 29,
+                free_bytes: node.free_bytes,
                 reserve_bytes: 64 << 20,
             },
         })
@@ -350,9 +356,9 @@ fn identity(node: &Node, address: &str, member: bool) -> Identity {
     Identity {
         cluster: node.cluster.clone(),
         group: GroupId(0),
-        member: (!node.broken).then_some(node.member),
+        member: (!node.broken || node.copy.is_some()).then_some(node.member),
         lifecycle,
-        copy: None,
+        copy: node.copy.clone(),
         broken: node
             .broken
             .then(|| "a page has a wrong checksum".to_owned()),

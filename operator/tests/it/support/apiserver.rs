@@ -43,6 +43,8 @@ pub struct State {
     pub groups: Vec<String>,
     /// Answers to give instead, each once: part of a path, method, HTTP code or `NEVER`.
     pub failures: VecDeque<(String, String, u16)>,
+    /// Admission error returned for dry runs.
+    pub rejection: Option<String>,
     watches: Vec<Watch>,
     version: u64,
     uid: u64,
@@ -182,6 +184,17 @@ impl State {
                 let (code, answer) = self.delete(key.trim_end_matches("/eviction"), &sent);
                 let done = json!({ "apiVersion": "v1", "kind": "Status", "status": "Success", "metadata": {} });
                 (code, if code == 200 { done } else { answer })
+            }
+            "POST"
+                if parts
+                    .uri
+                    .query()
+                    .is_some_and(|query| query.contains("dryRun=All")) =>
+            {
+                match &self.rejection {
+                    Some(why) => failure(403, "Forbidden", why),
+                    None => (201, sent),
+                }
             }
             "POST" => self.create(&key, sent),
             "PUT" => self.replace(&key, sent),
@@ -353,7 +366,6 @@ impl State {
         };
         let wanted = sent
             .pointer("/preconditions/uid")
-            .or_else(|| sent.pointer("/delete_options/preconditions/uid"))
             .or_else(|| sent.pointer("/deleteOptions/preconditions/uid"));
         if wanted.is_some_and(|uid| *uid != object["metadata"]["uid"]) {
             return failure(409, "Conflict", "another uid");

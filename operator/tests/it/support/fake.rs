@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flower_api::{
     admin::{
-        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence,
+        AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, code,
     },
     report::{ConfigVersion, Configuration, Identity, Report},
@@ -102,6 +102,32 @@ impl AdminApi for Fake {
             })
         })
     }
+    async fn fork(&self, at: &Endpoint, call: &Fork) -> Result<Done, AdminError> {
+        self.change(at, format!("fork {}", address(at)), |group, at| {
+            let version = ConfigVersion {
+                term: group.term + 1,
+                index: group.committed + 1,
+            };
+            let node = group.nodes.get_mut(at).expect("reachable");
+            assert!(node.member == call.member && node.copy.take().is_some());
+            assert_ne!(node.cluster.as_ref(), Some(&call.cluster));
+            let ordinal = at.trim_start_matches("10.0.0.");
+            let own = format!("orders-g0-{ordinal}.orders-g0-peers.shop.svc:7701");
+            node.cluster = Some(call.cluster.clone());
+            node.configuration = Some(Configuration {
+                version,
+                committed: true,
+                voters: vec![vec![call.member]],
+                members: [(call.member, own)].into(),
+            });
+            // The process exits; the test starts it again.
+            (node.broken, node.up) = (false, false);
+            Ok(Done {
+                configuration: None,
+            })
+        })
+    }
+
     async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
         self.change(at, format!("add {}", call.member), |group, at| {
             let mut next = group.fenced(at, &call.fence)?;

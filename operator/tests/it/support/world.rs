@@ -80,6 +80,51 @@ impl World {
             .iter()
             .any(|one| one.type_ == type_ && one.status == "True")
     }
+    /// A world whose cluster is ready.
+    pub async fn formed(spec: Value) -> Self {
+        let mut world = Self::new(spec);
+        world.settle().await;
+        world
+    }
+
+    /// Alternates passes and turns.
+    pub async fn run(&mut self, passes: usize) {
+        for _ in 0..passes {
+            self.pass().await;
+            self.turn();
+        }
+    }
+
+    /// A condition as `STATUS REASON: MESSAGE`.
+    pub fn condition(&self, type_: &str) -> String {
+        let found = self
+            .status()
+            .conditions
+            .into_iter()
+            .find(|one| one.type_ == type_)
+            .expect("the condition");
+        format!("{} {}: {}", found.status, found.reason, found.message)
+    }
+
+    /// The uids of all objects of a resource, such as `pods`.
+    pub fn uids(&self, resource: &str) -> Vec<Value> {
+        let part = format!("/{resource}/");
+        let state = self.api.0.lock();
+        state
+            .objects
+            .iter()
+            .filter(|(key, _)| key.contains(&part))
+            .map(|(_, object)| object["metadata"]["uid"].clone())
+            .collect()
+    }
+
+    /// Changes any object.
+    pub fn change(&self, key: &str, change: impl FnOnce(&mut Value)) {
+        let mut object = self.api.get(key).expect("the object");
+        change(&mut object);
+        self.api.put(key, object);
+    }
+
     /// Changes the spec, as kubectl would.
     pub fn edit(&self, change: impl FnOnce(&mut Value)) {
         let mut object = self.api.get(ROOT).expect("the FlowerCluster");
@@ -382,6 +427,16 @@ impl World {
         let group = self.nodes.0.lock();
         group.leader.as_ref()?.strip_prefix("10.0.0.")?.parse().ok()
     }
+}
+
+/// Key of a pod.
+pub fn pod(ordinal: u32) -> String {
+    format!("v1/namespaces/shop/pods/orders-g0-{ordinal}")
+}
+
+/// Key of a claim.
+pub fn claim(ordinal: u32) -> String {
+    format!("v1/namespaces/shop/persistentvolumeclaims/data-orders-g0-{ordinal}")
 }
 
 /// Address of a pod.

@@ -1,0 +1,157 @@
+//! Copied volumes: nothing happens until a fork is requested, and then exactly one is forked.
+
+use flower_api::report::{CopiedData, LogEnd};
+use serde_json::{Value, json};
+
+use super::support::world::{World, address};
+
+const CLAIMS: &str = "persistentvolumeclaims";
+
+/// A cluster on copied volumes. The highest ordinal has the most complete log.
+async fn copied(replicas: u32) -> World {
+    let world = World::formed(json!({ "replicas": replicas })).await;
+    let mut group = world.nodes.0.lock();
+    for (index, node) in (0..).zip(group.nodes.values_mut()) {
+        (node.broken, node.configuration) = (true, None);
+        node.copy = Some(CopiedData {
+            source_address: format!("orders-g0-{index}.orders-g0-peers.prod.svc:7701"),
+            last_log: LogEnd {
+                term: 1,
+                leader: node.member,
+                index,
+            },
+        });
+    }
+    group.leader = None;
+    group.log.clear();
+    drop(group);
+    world
+}
+
+fn annotate(world: &World, value: &str) {
+    world.edit_all(|object| {
+        object["metadata"]["annotations"] = json!({ "flowerdb.dev/fork": value })
+    });
+}
+
+fn set_up(world: &World, ordinal: u32, up: bool) {
+    world
+        .nodes
+        .0
+        .lock()
+        .nodes
+        .get_mut(&address(ordinal))
+        .expect("a node")
+        .up = up;
+}
+
+fn calls(world: &World) -> Vec<String> {
+    world.nodes.0.lock().log.clone()
+}
+
+#[tokio::test]
+async fn the_most_complete_copy_is_forked_on_request() {
+    for (volumes, replicas, with_status) in [
+        (1, 1, true),
+        (1, 1, false),
+        (3, 3, true),
+        (3, 3, false),
+        (1, 3, false),
+        (3, 1, true),
+    ] {
+        let mut world = copied(volumes).await;
+        let (source, best) = (world.status().cluster_id, volumes - 1);
+        let claims = world.uids(CLAIMS);
+        world.edit_all(|object| {
+            object["spec"]["replicas"] = json!(replicas);
+            // The source was itself a fork, and had been recovered.
+            let group = &mut object["status"]["groups"][0];
+            group["recoveries"] = json!(2);
+            group["fork"] =
+                json!({ "target": "prod/orders", "ordinal": 0, "member": group["firstMember"] });
+            if !with_status {
+                object["status"] = Value::Null;
+            }
+        });
+        annotate(&world, "prod/orders");
+        world.run(4).await;
+        assert!(
+            world
+                .condition("Degraded")
+                .starts_with("True CopiedVolumes")
+        );
+        assert!(
+            world
+                .condition("Ready")
+                .contains("kubectl annotate flower orders flowerdb.dev/fork=shop/orders")
+        );
+
+        set_up(&world, best, false);
+        annotate(&world, "shop/orders");
+        world.run(4).await;
+        assert!(calls(&world).is_empty());
+
+        set_up(&world, best, true);
+        world.nodes.0.lock().lose_next_answer = true;
+        for _ in 0..5 {
+            world.run(1).await;
+            world.restart_operator();
+        }
+        assert_eq!(calls(&world), [format!("fork {}", address(best))]);
+        assert!(world.uids(CLAIMS).starts_with(&claims));
+
+        set_up(&world, best, true);
+        world.settle().await;
+        assert!(world.is("Ready"));
+        assert_ne!(world.status().cluster_id, source);
+        assert_eq!(world.voters(), (0..replicas).collect::<Vec<_>>());
+    }
+}
+
+#[tokio::test]
+async fn a_lost_fork_is_repeated_only_on_a_new_request() {
+    let mut world = copied(3).await;
+    annotate(&world, "shop/orders");
+    world.run(3).await;
+    world.lose_volume(2);
+    world.run(5).await;
+    assert_eq!(calls(&world), ["fork 10.0.0.2"]);
+    for value in ["", "shop/orders"] {
+        annotate(&world, value);
+        world.run(3).await;
+    }
+    assert_eq!(calls(&world), ["fork 10.0.0.2", "fork 10.0.0.1"]);
+}
+
+#[tokio::test]
+async fn a_group_with_foreign_addresses_gets_no_call_but_does_get_a_new_image() {
+    for (ours, theirs) in [(".shop.", ".prod."), ("orders", "billing")] {
+        let mut world = World::formed(json!({ "replicas": 1 })).await;
+        for node in world.nodes.0.lock().nodes.values_mut() {
+            for address in node
+                .configuration
+                .as_mut()
+                .expect("a member")
+                .members
+                .values_mut()
+            {
+                *address = address.replace(ours, theirs);
+            }
+        }
+        let (before, pods, claims) = (calls(&world), world.uids("pods"), world.uids(CLAIMS));
+        annotate(&world, "shop/orders");
+        world.edit(|spec| {
+            spec["replicas"] = json!(3);
+            spec["image"] = json!("flower:2");
+        });
+        world.run(8).await;
+        assert!(
+            world
+                .condition("Degraded")
+                .starts_with("True CopiedVolumes")
+        );
+        assert_eq!(calls(&world), before);
+        assert_ne!(world.uids("pods")[0], pods[0]);
+        assert_eq!(world.uids(CLAIMS)[0], claims[0]);
+    }
+}

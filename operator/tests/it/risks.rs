@@ -1,0 +1,103 @@
+//! What the status reports about disks, nodes and memory.
+
+use serde_json::json;
+
+use super::support::world::{World, address, claim, pod};
+
+#[tokio::test]
+async fn a_full_volume_degrades_and_refused_writes_are_not_ready() {
+    let world = World::formed(json!({})).await;
+    assert_eq!(world.leader(), Some(0));
+    for (full, ready) in [
+        (&[1][..], true),
+        (&[0], false),
+        (&[1, 2], false),
+        (&[], true),
+    ] {
+        for ordinal in 0..3 {
+            world
+                .nodes
+                .0
+                .lock()
+                .nodes
+                .get_mut(&address(ordinal))
+                .expect("a node")
+                .free_bytes = if full.contains(&ordinal) {
+                1 << 20
+            } else {
+                1 << 29
+            };
+        }
+        world.pass().await;
+        assert_eq!(world.is("Ready"), ready, "{full:?}");
+        assert_eq!(
+            world.condition("Degraded").starts_with("True StorageFull"),
+            !full.is_empty()
+        );
+        assert!(!world.condition("StorageAtRisk").contains("delete rows"));
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_holds_the_quorum_is_a_risk() {
+    for (hosts, reason) in [
+        ("aaa", "True VotersColocated"),
+        ("aab", "True VotersColocated"),
+        ("abc", "False QuorumSafe"),
+        ("aabbc", "False QuorumSafe"),
+        ("a", "False SingleReplica"),
+    ] {
+        let world = World::formed(json!({ "replicas": hosts.len() })).await;
+        for (ordinal, host) in (0..).zip(hosts.chars()) {
+            world.change(&pod(ordinal), |pod| pod["spec"]["nodeName"] = json!(host));
+        }
+        world.pass().await;
+        assert!(
+            world.condition("QuorumAtRisk").starts_with(reason),
+            "{hosts}"
+        );
+        assert!(world.is("Ready"));
+    }
+}
+
+#[tokio::test]
+async fn each_oom_kill_counts_once_across_operator_restarts() {
+    let mut world = World::formed(json!({})).await;
+    for (ordinal, reason, second, total) in [
+        (0, "Error", 1, 0),
+        (0, "OOMKilled", 2, 1),
+        (1, "OOMKilled", 2, 2),
+        (0, "OOMKilled", 3, 3),
+    ] {
+        let at = format!("2026-01-03T00:00:0{second}Z");
+        world.change(&pod(ordinal), |pod| { pod["status"]["containerStatuses"][0]["lastState"] = json!({ "terminated": { "reason": reason, "exitCode": 137, "finishedAt": at } }); });
+        world.pass().await;
+        world.restart_operator();
+        world.pass().await;
+        let series =
+            format!(r#"oom_kills_total{{flower_cluster="orders",namespace="shop"}} {total}"#);
+        assert!(world.ctx.metrics.text().contains(&series), "{series}");
+    }
+}
+
+#[tokio::test]
+async fn a_pod_on_a_dead_node_is_not_ready() {
+    let world = World::formed(json!({})).await;
+    world.change(&pod(2), |pod| {
+        pod["status"]["conditions"] = json!([{ "type": "Ready", "status": "False" }])
+    });
+    world.pass().await;
+    assert_eq!(world.status().ready_replicas, 2);
+}
+
+#[tokio::test]
+async fn storage_is_the_smallest_actual_capacity() {
+    let world = World::formed(json!({})).await;
+    for (ordinal, size) in (0..).zip(["1Gi", "900Mi", "20Gi"]) {
+        world.change(&claim(ordinal), |claim| {
+            claim["status"]["capacity"] = json!({ "storage": size })
+        });
+    }
+    world.pass().await;
+    assert_eq!(world.status().storage.as_deref(), Some("900Mi"));
+}
