@@ -29,17 +29,26 @@ async fn run(scene: Scene) -> Result<String> {
     )
     .await?;
     ensure!(said.contains("Succeeded"), "helm test said: {said}");
-    let left = scene
-        .cluster
-        .kubectl(&[
-            "-n",
-            OPERATOR_NAMESPACE,
-            "get",
-            "flowerclusters",
-            "-o",
-            "name",
-        ])
-        .await?;
-    ensure!(left.trim().is_empty(), "it left {left}");
+    // Helm does not wait for the finalizer.
+    crate::progress::wait_for(
+        "the test cluster is deleted",
+        std::time::Duration::from_secs(60),
+        || async {
+            let left = scene
+                .cluster
+                .kubectl(&[
+                    "-n",
+                    OPERATOR_NAMESPACE,
+                    "get",
+                    "flowerclusters",
+                    "-o",
+                    "name",
+                ])
+                .await?;
+            ensure!(left.trim().is_empty(), "it left {left}");
+            Ok(())
+        },
+    )
+    .await?;
     Ok("succeeded, and left no FlowerCluster".to_owned())
 }

@@ -75,6 +75,7 @@ async fn run(scene: Scene) -> Result<String> {
     }
     let names = well_formed(&scene, &flower).await?;
     let history = work.finish().await?;
+    oom_kill_is_shown(&flower, &panels).await?;
     flower
         .change(json!({"monitoring": {"podMonitor": false}}))
         .await?;
@@ -93,6 +94,25 @@ async fn run(scene: Scene) -> Result<String> {
         panels.len(),
         history.acknowledged()
     ))
+}
+
+async fn oom_kill_is_shown(flower: &Flower, panels: &[(String, String)]) -> Result<()> {
+    let (_, expression) = panels
+        .iter()
+        .find(|(title, _)| title == "OOM kills")
+        .context("no OOM panel")?;
+    let expression = filled(expression, &flower.scene.namespace, &flower.name);
+    super::oom::provoke(flower, &flower.follower().await?).await?;
+    wait_for(
+        "the panel shows the OOM kill",
+        Duration::from_secs(90),
+        || async {
+            let shown = query("query", &[("query", &expression)]).await?;
+            ensure!(shown["result"][0]["value"][1] == "1", "it shows {shown}");
+            Ok(())
+        },
+    )
+    .await
 }
 
 /// The metrics that the reference names.

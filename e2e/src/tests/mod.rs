@@ -6,9 +6,12 @@ use futures::future::BoxFuture;
 use crate::cluster::Scene;
 use crate::flavor::Flavor;
 
+mod admission;
 mod adoption;
 mod bad_image;
 mod cel;
+mod conditions;
+mod copied;
 mod derived;
 mod dns_outage;
 mod drained;
@@ -21,8 +24,10 @@ mod loaded;
 mod memory;
 mod metrics;
 mod node_lost;
+mod oom;
 mod operator_killed;
 mod operator_quiet;
+mod ownership;
 mod quarter_hour;
 mod rbac;
 mod recover;
@@ -74,6 +79,10 @@ pub const ALL: &[Test] = &[
     storage_full::TEST,
     bad_image::TEST,
     adoption::TEST,
+    ownership::TEST,
+    admission::QUOTA,
+    admission::UID_RANGE,
+    copied::TEST,
     operator_killed::ONE,
     set_deleted::TEST,
     scales::TEST,

@@ -29,6 +29,7 @@ type Permission = (String, String, String);
 async fn run(scene: Scene) -> Result<String> {
     let cluster = &scene.cluster;
     say_twice(&scene).await?;
+    aggregated(cluster).await?;
     let account = account(cluster).await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");
     let (granted, roles) = granted(cluster, &account).await?;
@@ -59,6 +60,10 @@ async fn say_twice(scene: &Scene) -> Result<()> {
     let flower = Flower::new(scene, "db");
     flower.apply(json!({"replicas": 1})).await?;
     flower.ready(Duration::from_secs(120)).await?;
+    // Uses the permission to patch the Secret.
+    flower
+        .change(json!({"commonLabels": {"team": "shop"}}))
+        .await?;
     let (set, pod) = (format!("statefulset/{}", flower.set()), flower.pod(0));
     for _ in 0..2 {
         let before = scene.get("Pod", &pod).await?["metadata"]["uid"].clone();
@@ -71,6 +76,25 @@ async fn say_twice(scene: &Scene) -> Result<()> {
         })
         .await?;
         flower.ready(Duration::from_secs(120)).await?;
+    }
+    Ok(())
+}
+
+/// The built-in roles include FlowerClusters, and `view` cannot change them.
+async fn aggregated(cluster: &Cluster) -> Result<()> {
+    for (name, writes) in [("view", false), ("edit", true), ("admin", true)] {
+        let role = cluster.all("ClusterRole").get(name).await?;
+        let rules = role.data["rules"].as_array().into_iter().flatten();
+        let verbs: Vec<&str> = rules
+            .filter(|rule| rule["apiGroups"][0] == "flowerdb.dev")
+            .filter_map(|rule| rule["verbs"].as_array())
+            .flatten()
+            .filter_map(Value::as_str)
+            .collect();
+        ensure!(
+            verbs.contains(&"get") && verbs.contains(&"patch") == writes,
+            "{name} allows {verbs:?}"
+        );
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::Test;
+use super::conditions::reported;
 use super::loaded::Load;
 use crate::cluster::Scene;
 use crate::flower::Flower;
@@ -45,7 +46,7 @@ async fn run(scene: Scene) -> Result<String> {
         for pod in &pods {
             ballast.push(fill(&flower, pod).await?);
         }
-        let filled = full(&caller, &load).await;
+        let filled = full(&flower, &caller, &load).await;
         for file in ballast {
             std::fs::remove_file(file)?;
         }
@@ -82,7 +83,7 @@ fn free(folder: &Path) -> Result<u64> {
 }
 
 /// Mutations are refused for want of space, for a while, and fresh reads are answered.
-async fn full(caller: &Caller, load: &Load) -> Result<()> {
+async fn full(flower: &Flower, caller: &Caller, load: &Load) -> Result<()> {
     // Nobody has these accounts: it changes nothing that is judged, whatever becomes of it.
     let args = json!({"from": "nobody", "to": "nobody", "amount": 1, "serial": 0});
     let refused = || async {
@@ -97,6 +98,9 @@ async fn full(caller: &Caller, load: &Load) -> Result<()> {
     };
     wait_for("storage-full", Duration::from_secs(30), refused).await?;
     tokio::time::sleep(HELD).await;
+    for kind in ["Degraded", "Ready"] {
+        reported(flower, kind, "StorageFull", "all mutations are refused").await?;
+    }
     load.revision().await?;
     wait_for("still storage-full", Duration::from_secs(30), refused).await
 }

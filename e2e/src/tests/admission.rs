@@ -1,0 +1,133 @@
+//! Pods that admission rejects, and evictions that the API server must refuse.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use flower_operator::controller::act::evict_pod;
+use kube::Api;
+use serde_json::{Value, json};
+
+use super::Test;
+use super::conditions::reported;
+use super::refusals::lives;
+use crate::cluster::Scene;
+use crate::flower::Flower;
+use crate::kube::kubectl_apply;
+use crate::progress::wait_for;
+
+const LIMIT: Duration = Duration::from_secs(180);
+
+/// A pod survives a stale eviction, a respelled quantity and a change above the quota.
+pub const QUOTA: Test = Test {
+    name: "quota",
+    in_ci: true,
+    what: "a pod survives a stale eviction, a respelled quantity and a change above the quota",
+    run: |scene| Box::pin(quota(scene)),
+};
+
+/// A UID policy is shown in the status, and pods start with IDs set or omitted.
+pub const UID_RANGE: Test = Test {
+    name: "uid-range",
+    in_ci: false,
+    what: "a UID policy is shown in the status, and pods start with IDs set or omitted",
+    run: |scene| Box::pin(uid_range(scene)),
+};
+
+fn memory(limit: &str) -> Value {
+    json!({"resources": {"limits": {"memory": limit}}})
+}
+
+async fn quota(scene: Scene) -> Result<String> {
+    let quota = json!({
+        "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team"},
+        "spec": {"hard": {"limits.memory": "600Mi", "pods": "1"}},
+    });
+    scene.apply(&quota).await?;
+    let flower = Flower::new(&scene, "db");
+    let resources = json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}});
+    flower
+        .apply(json!({"replicas": 1, "resources": resources}))
+        .await?;
+    flower.ready(LIMIT).await?;
+    let before = lives(&flower).await?;
+
+    flower.change(memory("512Mi")).await?;
+    flower.ready(LIMIT).await?;
+    flower.change(memory("1Gi")).await?;
+    reported(
+        &flower,
+        "Progressing",
+        "PodRejected",
+        "exceeded quota: team",
+    )
+    .await?;
+    ensure!(lives(&flower).await? == before, "the pod was restarted");
+
+    // This fits only once the old pod is gone.
+    flower.change(memory("600Mi")).await?;
+    flower.ready(LIMIT).await?;
+    ensure!(lives(&flower).await? != before, "the pod was not restarted");
+
+    // Last, because even a refused eviction uses up the disruption budget for two minutes.
+    let pods = Api::namespaced(scene.cluster.client.clone(), &scene.namespace);
+    let (name, old_uid, _) = &before[0];
+    let evicted = wait_for("the budget allows an eviction", LIMIT, || async {
+        match evict_pod(&pods, name, old_uid.as_str().unwrap_or_default()).await {
+            Err(kube::Error::Api(status)) if status.code == 429 => {
+                anyhow::bail!("{}", status.message)
+            }
+            other => Ok(other),
+        }
+    })
+    .await?;
+    ensure!(
+        matches!(&evicted, Err(kube::Error::Api(status)) if status.is_conflict()),
+        "an eviction with the old uid returned {evicted:?}"
+    );
+    ensure!(
+        pods.get(name).await?.metadata.deletion_timestamp.is_none(),
+        "the pod was evicted"
+    );
+    Ok("restarted only for the change that fits the quota; a stale eviction got 409".to_owned())
+}
+
+async fn uid_range(scene: Scene) -> Result<String> {
+    let policy = include_str!("uid-range.yaml").replace("NAMESPACE", &scene.namespace);
+    kubectl_apply(&scene.cluster.paths, &policy).await?;
+    let result = under_policy(&scene).await;
+    let kinds = "validatingadmissionpolicybinding,validatingadmissionpolicy";
+    scene
+        .cluster
+        .kubectl(&["delete", kinds, "uid-range"])
+        .await?;
+    result
+}
+
+async fn under_policy(scene: &Scene) -> Result<String> {
+    let flower = Flower::new(scene, "db");
+    flower.apply(json!({"replicas": 1})).await?;
+    // The API server loads a new policy asynchronously, so the first pod may get through.
+    wait_for("the policy rejects the pod", LIMIT, || async {
+        scene.delete("Pod", &flower.pod(0)).await?;
+        let object = flower.object().await?;
+        ensure!(
+            object["status"]["plan"]["hold"] == "PodRejected",
+            "{}",
+            object["status"]["plan"]
+        );
+        Ok(())
+    })
+    .await?;
+    reported(&flower, "Degraded", "PodRejected", "outside the range").await?;
+    for user in [json!(1_000_680_000), Value::Null] {
+        let ids = json!({"runAsUser": user, "fsGroup": 1_000_680_000});
+        flower
+            .change(json!({"pod": {"securityContext": ids}}))
+            .await?;
+        flower.ready(LIMIT).await?;
+        let pod = scene.get("Pod", &flower.pod(0)).await?;
+        let context = &pod["spec"]["securityContext"];
+        ensure!(context["runAsUser"] == user, "the pod has {context}");
+    }
+    Ok("rejected with the default user; ready with a user in range and with none".to_owned())
+}

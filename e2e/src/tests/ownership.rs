@@ -1,0 +1,122 @@
+//! One cluster is labelled, orphaned, adopted and finally deleted with its volume.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
+
+use super::Test;
+use super::refusals::lives;
+use crate::cluster::Scene;
+use crate::flower::Flower;
+use crate::progress::wait_for;
+
+const LIMIT: Duration = Duration::from_secs(180);
+
+/// Common labels, orphan adoption, STORAGE, and deletion right after whenDeleted: Delete.
+pub const TEST: Test = Test {
+    name: "ownership",
+    in_ci: true,
+    what: "common labels, orphan adoption, STORAGE, and deletion right after whenDeleted: Delete",
+    run: |scene| Box::pin(run(scene)),
+};
+
+/// Objects that outlive the FlowerCluster under `Retain`.
+const DATA: [(&str, &str); 2] = [
+    ("PersistentVolumeClaim", "data-db-g0-0"),
+    ("Secret", "db-auth"),
+];
+const WORKLOAD: [(&str, &str); 6] = [
+    ("StatefulSet", "db-g0"),
+    ("Pod", "db-g0-0"),
+    ("Service", "db"),
+    ("ServiceAccount", "db"),
+    ("PodDisruptionBudget", "db-g0"),
+    ("PodMonitor", "db"),
+];
+
+async fn run(scene: Scene) -> Result<String> {
+    let flower = Flower::new(&scene, "db");
+
+    flower.apply(json!({"replicas": 1})).await?;
+    flower.ready(LIMIT).await?;
+    let before = lives(&flower).await?;
+    for team in [json!("shop"), Value::Null] {
+        labelled(&flower, &team).await?;
+    }
+
+    delete(&scene, "--cascade=orphan").await?;
+    let mut spec = json!({"replicas": 1, "volumeClaims": {"whenDeleted": "Retain"}});
+    flower.apply(spec.clone()).await?;
+    flower.ready(LIMIT).await?;
+    ensure!(lives(&flower).await? == before, "the pod was restarted");
+    for (kind, name) in DATA {
+        let metadata = &scene.get(kind, name).await?["metadata"];
+        ensure!(
+            metadata["ownerReferences"].is_null() && metadata["deletionTimestamp"].is_null(),
+            "{metadata}"
+        );
+    }
+
+    // The retained claim keeps its size, whatever the next spec requests.
+    delete(&scene, "--cascade=background").await?;
+    gone(&scene, &WORKLOAD).await?;
+    spec["storage"] = json!({"size": "1Gi"});
+    flower.apply(spec).await?;
+    flower.ready(LIMIT).await?;
+    let table = scene
+        .cluster
+        .kubectl(&["-n", &scene.namespace, "get", "flower"])
+        .await?;
+    ensure!(table.contains(" 400Mi "), "{table}");
+
+    flower
+        .change(json!({"volumeClaims": {"whenDeleted": "Delete"}}))
+        .await?;
+    scene.delete("FlowerCluster", "db").await?;
+    gone(&scene, &DATA).await?;
+    Ok("labelled and adopted without a restart; the claim and the Secret were deleted".to_owned())
+}
+
+async fn labelled(flower: &Flower, team: &Value) -> Result<()> {
+    flower
+        .change(json!({"commonLabels": {"team": team}, "commonAnnotations": {"team": team}}))
+        .await?;
+    flower.ready(LIMIT).await?;
+    for (kind, name) in DATA.into_iter().chain(WORKLOAD) {
+        let metadata = &flower.scene.get(kind, name).await?["metadata"];
+        ensure!(
+            metadata["labels"]["team"] == *team && metadata["annotations"]["team"] == *team,
+            "{kind}: {metadata}"
+        );
+    }
+    Ok(())
+}
+
+async fn gone(scene: &Scene, objects: &[(&str, &str)]) -> Result<()> {
+    wait_for("the objects are deleted", LIMIT, || async {
+        for (kind, name) in objects {
+            ensure!(
+                scene.find(kind, name).await?.is_none(),
+                "{kind} {name} still exists"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
+async fn delete(scene: &Scene, cascade: &str) -> Result<String> {
+    scene
+        .cluster
+        .kubectl(&[
+            "-n",
+            &scene.namespace,
+            "delete",
+            "flower",
+            "db",
+            cascade,
+            "--timeout=2m",
+        ])
+        .await
+}
