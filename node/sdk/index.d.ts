@@ -4,7 +4,7 @@ declare const table_: unique symbol;
 declare const optional_: unique symbol;
 declare const derived_: unique symbol;
 
-/** The id of a row of a table: a text that sorts in the order of commits. */
+/** A row id. Ids are strings that sort in commit order. */
 export type Id<Name extends string = string> = string & { readonly [table_]?: Name };
 
 /** A type of a field, an argument or a result. */
@@ -28,7 +28,7 @@ type ValueOf<T> = T extends OptionalType<infer V>
   : T extends Type<infer V>
     ? V
     : never;
-/** The object that fields describe. */
+/** The object type described by a set of fields. */
 export type ObjectOf<F extends Fields> = {
   [K in Exclude<keyof F, OptionalKeys<F>>]: ValueOf<F[K]>;
 } & {
@@ -36,11 +36,11 @@ export type ObjectOf<F extends Fields> = {
 };
 
 export const t: {
-  /** Id of a row of a table, given by name or as declared. */
+  /** The id of a row in the given table. Whether the row exists is not checked. */
   id<Name extends string>(table: Name | Table<Name, any, any>): Type<Id<Name>>;
-  /** Text of at most so many UTF-16 units. */
+  /** A string of at most `max` UTF-16 code units. */
   text(max?: number): Type<string>;
-  /** A whole number within ±(2^53 - 1). */
+  /** An integer from `min` to `max` inclusive, within ±(2^53 - 1). */
   int(min?: number, max?: number): Type<number>;
   /** A finite number. */
   number(): Type<number>;
@@ -49,16 +49,16 @@ export const t: {
   time(): Type<number>;
   /** Any JSON. */
   json(): Type<any>;
-  /** One of some texts. */
+  /** One of the given strings. */
   oneOf<const Values extends readonly string[]>(...values: Values): Type<Values[number]>;
-  /** A list of at most so many items. */
+  /** An array of at most `max` items. */
   list<Item>(item: Type<Item>, max?: number): Type<Item[]>;
   /** An object with exactly these fields. */
   record<F extends Fields>(fields: F): Type<ObjectOf<F>>;
   optional<Value>(type: Type<Value>): OptionalType<Value>;
 };
 
-/** An ordered index: names of fields; the id is the implicit last. */
+/** The fields of an ordered index. `id` is implicitly the last field. */
 export type Index<F extends Fields> =
   | readonly (keyof F & string)[]
   | { readonly on: readonly (keyof F & string)[] };
@@ -80,12 +80,12 @@ export function table<
   const Indexes extends Record<string, Index<F>> = {},
 >(name: Name, fields: F, options?: { indexes?: Indexes }): Table<Name, F, Indexes>;
 
-/** A row as handlers read it: frozen. */
+/** A row, including its id. Rows are frozen. */
 export type Row<F extends Fields = any, Name extends string = string> = Readonly<ObjectOf<F>> & {
   readonly id: Id<Name>;
 };
 
-/** A bound of the last field that a range names. `null` stands for absent. */
+/** Bounds on the last field of a range. `null` stands for an absent value. */
 export interface Between<Value> {
   gt?: Value | null;
   gte?: Value | null;
@@ -93,7 +93,7 @@ export interface Between<Value> {
   lte?: Value | null;
 }
 
-/** Values for the first fields of an index, in order, and at most one range, the last. */
+/** Values for the leading fields of an index. Only the last one may have bounds. */
 export type Where<R = any, On extends PropertyKey = string> = {
   [K in On]?: FieldOf<R, K> | null | Between<FieldOf<R, K>>;
 };
@@ -104,26 +104,26 @@ type On<I> = I extends readonly (infer Name extends string)[]
     ? Name
     : never;
 
-/** Rows in order. Nothing is read before one of the methods that answer rows or numbers. */
+/** A lazy, ordered range of rows. Call `all`, `first` or `page` to get a value you can return. */
 export interface Range<R = any> extends Iterable<R> {
-  /** The other order. */
+  /** Reverses the order. */
   desc(): Range<R>;
   /** At most `n` rows. */
   take(n: number): Range<R>;
   first(): R | null;
   all(): R[];
-  /** Walks the range, and is charged for it. */
+  /** Counts the rows. The whole range counts toward the read limits. */
   count(): number;
-  /** Sum of a field or of a function; walks the range, and is charged for it. */
+  /** Sums a field or a function of each row. The whole range counts toward the read limits. */
   sum(what: string | ((row: R) => number)): number;
-  /** A page, 50 rows unless told otherwise; pass its cursor to get the next one. */
+  /** Returns up to `size` rows (default 50) and the cursor of the next page, or null at the end. */
   page(options?: { cursor?: string | null; size?: number }): { rows: R[]; cursor: string | null };
 }
 
 /** A table in a query. */
 export interface Reader<R = any> {
   get(id: string): R | null;
-  /** In the order of ids, which is the order of insertion. */
+  /** The rows in id order, which is insertion order. */
   range(where?: { id?: string | Between<string> }): Range<R>;
   all(): R[];
   count(): number;
@@ -134,13 +134,13 @@ export interface IndexReader<R = any, On extends PropertyKey = string> {
 }
 /** A table in a mutation. */
 export interface Writer<R = any> extends Reader<R> {
-  /** Answers the new row's id. */
+  /** Inserts a row and returns its id. */
   insert(row: Without<R, "id">): R extends { readonly id: infer I } ? I : Id;
-  /** Changes some fields; `undefined` makes an optional one absent. Throws without the row. */
+  /** Updates the given fields; `undefined` removes one. Throws if the row does not exist. */
   patch(id: string, changes: Partial<Without<R, "id">>): void;
-  /** Replaces all fields. Throws without the row. */
+  /** Replaces all fields. Throws if the row does not exist. */
   replace(id: string, row: Without<R, "id">): void;
-  /** Answers whether there was such a row. */
+  /** Deletes a row and returns whether it existed. */
   delete(id: string): boolean;
 }
 
@@ -153,8 +153,8 @@ export interface Derived<Name extends string, K extends Fields, V, Index extends
 }
 
 /**
- * Your tables and derived values, once you have named them here: `db` and `tx` then know their
- * fields, indexes and values. Without it they take any name.
+ * Augment this interface to give `db` and `tx` the types of your tables and derived values.
+ * Otherwise they accept any name.
  *
  *     declare module "@flower/sdk" {
  *       interface Schema {
@@ -210,40 +210,40 @@ type SchemaValues = Schema extends {
   : {};
 
 /**
- * Reads a derived value. Throws what its function threw: a fault as it was, anything else as
- * an error named `DerivedError`.
+ * Reads a derived value. If its function threw, a fault is rethrown unchanged and anything else
+ * as a `DerivedError`.
  */
 export type Get = <K extends Fields, V>(
   derived: Derived<any, K, V, any>,
   key: ObjectOf<K>,
 ) => Readonly<V>;
 
-/** A derived value by its name, and its index under the name that it was given. */
+/** A derived value accessed as `db.NAME`. */
 export interface ValueReader<Key = any, V = any> {
   get(key: Key): V;
 }
 
-/** What a derived value's function reads from. It has no clock and cannot write. */
+/** The database in a derived function: read-only, without a clock. */
 export type Source = { get: Get } & SchemaTables;
 
-/** How cells of a derived value are kept. */
+/** Storage options of a derived value. A cell is the value for one key. */
 export interface DerivedOptions<Index extends string = string> {
   /**
-   * Which cells are stored: those that a stored cell reads (`"demand"`, unless told
-   * otherwise), one for each row of a table, or each that a mutation has read with `tx.get`,
-   * as long as something that it reads is there.
+   * Which cells are stored:
+   * - `"demand"` (default): cells read by another stored cell.
+   * - `{ each: table }`: one cell per row.
+   * - `"always"`: cells that a mutation has read, while any of their inputs exist.
    */
   materialize?: "demand" | "always" | { each: string | Table<any, any, any> };
   /** Name of an index over the values: `db.NAME.INDEX.range({ value: { gte: 10 } })`. */
   index?: Index;
-  /** `"reject"`: an error of a stored cell refuses the mutation. Unless told otherwise it is stored. */
+  /** Whether an error in a stored cell is stored (default) or rejects the mutation. */
   onError?: "store" | "reject";
 }
 
 /**
- * Declares a value derived from rows and from other derived values, one for each key. The
- * function is called again when something that it read has changed, and must answer the same
- * for the same rows.
+ * Declares a value computed for each key from rows and other derived values. The function must
+ * be deterministic. It runs again whenever its inputs change.
  */
 export function derived<
   const Name extends string,
@@ -262,7 +262,7 @@ export function derived<
   options?: DerivedOptions<Index>,
 ): Derived<Name, K, T extends OptionalType<infer V> ? V | null : ValueOf<T>, Index>;
 
-/** What a query reads from: tables and derived values by name, and the time of the call. */
+/** The database in a query: tables, derived values and the time of the call. */
 export type Db = {
   get: Get;
   /** Milliseconds since 1970; the same throughout the call. */
@@ -270,23 +270,23 @@ export type Db = {
 } & SchemaTables &
   SchemaValues;
 
-/** What a mutation reads and writes. Derived values are those after its own writes. */
+/** The database in a mutation. Reads, including derived values, reflect its own writes. */
 export type Tx = {
   get: Get;
   /** Milliseconds since 1970: the time of the mutation. */
   readonly now: number;
-  /** A number from 0 to 1, drawn from the mutation's seed. */
+  /** A random number in [0, 1), generated from the mutation's seed. */
   random(): number;
-  /** A UUID drawn from the mutation's seed. */
+  /** A random UUID, generated from the mutation's seed. */
   uuid(): string;
 } & SchemaWritableTables &
   SchemaValues;
 
-/** What a function takes and answers. */
+/** The signature of a query or mutation. */
 export interface Definition<A extends Fields, R> {
-  /** Arguments; without it any JSON object. */
+  /** Argument types. If omitted, any JSON object is accepted. */
   args?: A;
-  /** Result; without it anything that JSON can hold. */
+  /** Result type. If omitted, any JSON value may be returned. */
   returns?: Type<R>;
   /** Faults that clients see, with their HTTP status (400 to 599). */
   errors?: Record<string, number>;
@@ -294,31 +294,31 @@ export interface Definition<A extends Fields, R> {
 
 /** A declared function; export it under its name. */
 export interface Declared<Kind extends "query" | "mutation", Args = any, Result = any> {
-  /** There is none: it tells `connect<typeof app>` of `@flower/client` how to call it. */
+  /** Type information for `connect<typeof app>`. It does not exist at run time. */
   readonly "~types"?: { kind: Kind; args: Args; result: Result };
 }
 
-/** Declares a query. It cannot write. The handler is an ordinary function: no promises. */
+/** Declares a read-only query. The handler and its helpers must be synchronous. */
 export function query<A extends Fields = {}, R = unknown>(
   definition: Definition<A, R>,
   handler: (db: Db, args: ObjectOf<A>) => R,
 ): Declared<"query", ObjectOf<A>, R>;
 export function query<R>(handler: (db: Db, args: any) => R): Declared<"query", any, R>;
 
-/** Declares a mutation. It commits as a whole, or leaves nothing. */
+/** Declares an atomic mutation. The handler and its helpers must be synchronous. */
 export function mutation<A extends Fields = {}, R = unknown>(
   definition: Definition<A, R>,
   handler: (tx: Tx, args: ObjectOf<A>) => R,
 ): Declared<"mutation", ObjectOf<A>, R>;
 export function mutation<R>(handler: (tx: Tx, args: any) => R): Declared<"mutation", any, R>;
 
-/** A refusal that the function declares in `errors`; clients see code `fault:<code>`. */
+/** An application error declared in `errors`. Clients receive the code `fault:<code>`. */
 export interface Fault extends Error {
   readonly code: string;
   readonly data?: unknown;
 }
 export const fault: {
   (code: string, options?: string | { data?: unknown; message?: string }): Fault;
-  /** Throws it; for use in expressions. */
+  /** Creates and throws a fault, for use in expressions. */
   throw(code: string, options?: string | { data?: unknown; message?: string }): never;
 };

@@ -5,12 +5,37 @@ const KIND = Symbol.for("flower.kind");
 const declaredTables = [];
 const declaredValues = [];
 const declaredFunctions = [];
-// What is wrong with declarations and was taken before: a bundle that runs goes on, a new one is refused.
+// Ignored arguments and options. They fail a new deployment, but a stored bundle still loads.
 const problems = [];
 let sealed = false;
 
 function isObject(value) {
   return typeof value === "object" && value !== null && !Array.isArray(value);
+}
+
+// Records a problem if a declaration got more than `count` arguments.
+function checkArity(name, args, count, advice) {
+  if (sealed || args.slice(count).every((value) => value === undefined)) return;
+  // `map` adds an index and the array, as in `types.map(t.optional)`.
+  if (count === 1 && Array.isArray(args[2]) && args[2][args[1]] === args[0]) return;
+  const takes = ["no arguments", "at most one argument"][count] ?? `at most ${count} arguments`;
+  problems.push(`${name} takes ${takes}${advice ? `; ${advice}` : ""}`);
+}
+
+// Wraps a type constructor so that it checks its number of arguments.
+function checked(name, make, advice) {
+  return (...args) => {
+    checkArity(name, args, make.length, advice);
+    return make(...args);
+  };
+}
+
+// Records a problem for a value whose contents `Object.keys` would miss, such as a Map.
+function checkPlain(value, where) {
+  if (sealed || value === undefined || value === null) return;
+  if (typeof value !== "object" || value instanceof Map || value instanceof Set) {
+    problems.push(`${where} must be a plain object`);
+  }
 }
 
 // `wrong` is what is wrong with the type: it is told where the type is used, by name.
@@ -20,7 +45,8 @@ class Type {
     this.wrong = wrong;
     Object.freeze(this);
   }
-  optional() {
+  optional(...args) {
+    checkArity(".optional()", args, 0, "apply a default in the handler");
     if (this.spec.type === "optional") return this;
     return new Type({ type: "optional", inner: this.spec }, this.wrong);
   }
@@ -39,6 +65,7 @@ function specOf(type, where) {
 
 function fieldsOf(fields, where) {
   if (!isObject(fields)) throw new TypeError(`${where} must be an object of types`);
+  checkPlain(fields, where);
   return Object.keys(fields).map((name) => [name, specOf(fields[name], `${where}.${name}`)]);
 }
 
@@ -59,30 +86,31 @@ function wrongBounds(call, what, least, ...bounds) {
 }
 
 function textOf(max) {
-  const what = "the greatest number of characters is a whole number, at least 0";
+  const what = "the maximum length must be a non-negative integer";
   return given({ type: "text", max }, wrongBounds(`t.text(${shown(max)})`, what, 0, max));
 }
 
 function intOf(min, max) {
-  const what = "least and greatest value are whole numbers within ±(2^53 - 1)";
+  const what = "the bounds must be integers within ±(2^53 - 1)";
   return given({ type: "int", min, max }, wrongBounds(`t.int(${shown(min, max)})`, what, -Infinity, min, max));
 }
 
 function oneOf(...values) {
   const fits = values.length > 0 && values.every((value) => typeof value === "string");
-  const wrong = `t.oneOf(${shown(...values)}) is not allowed: it takes at least one text, as t.oneOf("a", "b")`;
+  const wrong = `t.oneOf(${shown(...values)}) is not allowed: pass one or more strings, as in t.oneOf("a", "b")`;
   return given({ type: "oneOf", values }, fits ? undefined : wrong);
 }
 
 function listOf(item, max) {
   const { spec, wrong } = typeOf(item, "the item of t.list");
-  const what = "the greatest number of items is a whole number, at least 0";
+  const what = "the maximum length must be a non-negative integer";
   const call = `t.list(…, ${shown(max)})`;
   return given({ type: "list", item: spec, max }, wrong ?? wrongBounds(call, what, 0, max));
 }
 
 function recordOf(fields) {
   if (!isObject(fields)) throw new TypeError("the fields of t.record must be an object of types");
+  checkPlain(fields, "the fields of t.record");
   const types = Object.keys(fields).map((name) => [name, typeOf(fields[name], `the fields of t.record.${name}`)]);
   const bad = types.find(([, type]) => type.wrong !== undefined);
   const spec = { type: "record", fields: types.map(([name, type]) => [name, type.spec]) };
@@ -91,17 +119,21 @@ function recordOf(fields) {
 
 /** Types of fields, arguments and results. */
 export const t = Object.freeze({
-  id: (table) => given({ type: "id", table: String(table?.name ?? table) }),
-  text: textOf,
-  int: intOf,
-  number: () => given({ type: "number" }),
-  bool: () => given({ type: "bool" }),
-  time: () => given({ type: "time" }),
-  json: () => given({ type: "json" }),
+  id: checked("t.id(table)", (table) => given({ type: "id", table: String(table?.name ?? table) })),
+  text: checked("t.text(max)", textOf, "check a minimum length in the handler"),
+  int: checked("t.int(min, max)", intOf),
+  number: checked(
+    "t.number()",
+    () => given({ type: "number" }),
+    "use t.int(min, max), or check the range in the handler",
+  ),
+  bool: checked("t.bool()", () => given({ type: "bool" })),
+  time: checked("t.time()", () => given({ type: "time" })),
+  json: checked("t.json()", () => given({ type: "json" }), "use t.record() or t.list() to declare a shape"),
   oneOf,
-  list: listOf,
-  record: recordOf,
-  optional: (type) => typeOf(type, "the argument of t.optional").optional(),
+  list: checked("t.list(item, max)", listOf),
+  record: checked("t.record(fields)", recordOf),
+  optional: checked("t.optional(type)", (type) => typeOf(type, "the argument of t.optional").optional()),
 });
 
 function indexesOf(name, indexes) {
@@ -112,13 +144,13 @@ function indexesOf(name, indexes) {
     const unknown = isObject(declared) ? Object.keys(declared).filter((key) => key !== "on") : [];
     for (const key of unknown) {
       const unique =
-        "; there are no unique indexes: read the index in the mutation, and refuse what is there " +
-        "already: two mutations at once cannot both pass";
-      problems.push(`${where} does not know '${key}'${key === "unique" ? unique : ""}`);
+        "; unique indexes are not supported. Check the index in the mutation before inserting: " +
+        "mutations are serializable, so the check is safe";
+      problems.push(`${where} has an unknown option '${key}'${key === "unique" ? unique : ""}`);
     }
     const on = declared?.on ?? declared;
     if (!Array.isArray(on)) {
-      throw new TypeError(`index ${index} of table ${name} must be a list of field names`);
+      throw new TypeError(`index ${index} of table ${name} must be an array of field names`);
     }
     out[index] = { on: [...on] };
   }
@@ -128,16 +160,19 @@ function indexesOf(name, indexes) {
 function refuseUnknown(object, known, where) {
   for (const key of Object.keys(object)) {
     if (!known.includes(key)) {
-      throw new TypeError(`${where} does not know '${key}'; it knows ${known.join(", ")}`);
+      throw new TypeError(`${where} has an unknown option '${key}'; expected one of ${known.join(", ")}`);
     }
   }
 }
 
 /** Declares a table. */
 export function table(name, fields, options = {}) {
-  if (typeof name !== "string") throw new TypeError("table(name, fields): the name comes first");
-  if (sealed) throw new TypeError(`table ${name}: tables are declared while the module loads`);
+  if (typeof name !== "string") throw new TypeError("table(name, fields): the first argument must be the name");
+  if (sealed) throw new TypeError(`table ${name}: tables must be declared at the top level of the module`);
   refuseUnknown(options, ["indexes"], `table ${name}`);
+  checkArity(`table("${name}", fields, options)`, [...arguments], 3);
+  checkPlain(options, `the options of table ${name}`);
+  checkPlain(options.indexes, `the indexes of table ${name}`);
   const declared = Object.freeze({
     [KIND]: "table",
     name,
@@ -154,7 +189,7 @@ function materializeOf(given, where) {
     refuseUnknown(given, ["each"], `${where}: materialize`);
     return { each: String(given.each?.name ?? given.each) };
   }
-  throw new TypeError(`${where}: materialize is "demand", "always" or { each: table }`);
+  throw new TypeError(`${where}: materialize must be "demand", "always" or { each: table }`);
 }
 
 /**
@@ -162,20 +197,21 @@ function materializeOf(given, where) {
  * handler `(db, key, get) => value` is a plain function of what it reads.
  */
 export function derived(name, key, value, handler, options = {}) {
-  if (typeof name !== "string") throw new TypeError("derived(name, …): the name comes first");
+  if (typeof name !== "string") throw new TypeError("derived(name, …): the first argument must be the name");
   const where = `derived ${name}`;
-  if (sealed) throw new TypeError(`${where}: derived values are declared while the module loads`);
+  if (sealed) throw new TypeError(`${where}: derived values must be declared at the top level of the module`);
   if (typeof handler !== "function") {
-    throw new TypeError(`${where}: derived(name, key, type, handler, options)`);
+    throw new TypeError(`${where}: expected derived(name, key, type, handler, options)`);
   }
-  if (!isObject(options)) throw new TypeError(`${where}: the options are an object`);
+  if (!isObject(options)) throw new TypeError(`${where}: the options must be an object`);
   refuseUnknown(options, ["materialize", "index", "onError"], where);
+  checkArity(`derived("${name}", key, type, handler, options)`, [...arguments], 5);
   const { materialize, index, onError } = options;
   if (index !== undefined && typeof index !== "string") {
-    throw new TypeError(`${where}: the index is a name`);
+    throw new TypeError(`${where}: index must be a string`);
   }
   if (onError !== undefined && onError !== "store" && onError !== "reject") {
-    throw new TypeError(`${where}: onError is "store" or "reject"`);
+    throw new TypeError(`${where}: onError must be "store" or "reject"`);
   }
   const spec = {
     key: fieldsOf(key, `the key of ${where}`),
@@ -199,6 +235,8 @@ function declareFunction(kind, definition, handler) {
   }
   refuseUnknown(definition, ["args", "returns", "errors"], kind);
   const { args, returns, errors } = definition;
+  checkPlain(errors, `the errors of a ${kind}`);
+  if (args instanceof Type && args.wrong !== undefined && !sealed) problems.push(`args: ${args.wrong}`);
   const spec = { kind, errors: { ...errors } };
   if (args !== undefined) {
     spec.args =
@@ -212,11 +250,13 @@ function declareFunction(kind, definition, handler) {
 
 /** Declares a query: `(db, args) => value`. It cannot write. */
 export function query(definition, handler) {
+  checkArity("query(definition, handler)", [...arguments], 2);
   return declareFunction("query", definition, handler);
 }
 
 /** Declares a mutation: `(tx, args) => value`. */
 export function mutation(definition, handler) {
+  checkArity("mutation(definition, handler)", [...arguments], 2);
   return declareFunction("mutation", definition, handler);
 }
 
@@ -234,15 +274,18 @@ class Fault extends Error {
 
 /** A fault for the caller: `throw fault("sold-out", { data })`. Declare it in `errors`. */
 export function fault(code, options = {}) {
-  if (typeof code !== "string") throw new TypeError("fault(code): the code is a text");
+  if (typeof code !== "string") throw new TypeError("fault(code): the code must be a string");
+  if (arguments.length > 2 || typeof options === "number") {
+    console.warn(`fault("${code}", …) takes one { data, message } object; declare the status in errors`);
+  }
   if (typeof options === "string") return new Fault(code, { message: options });
   const unknown = Object.keys(options).filter((key) => key !== "data" && key !== "message");
   // It is on the way to a client: better without them than as another error.
   if (unknown.length > 0) console.warn(`fault("${code}", …) takes data and message, not ${unknown}`);
   return new Fault(code, options);
 }
-fault.throw = (code, options) => {
-  throw fault(code, options);
+fault.throw = (...args) => {
+  throw fault(...args);
 };
 Object.freeze(fault);
 

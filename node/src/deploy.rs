@@ -79,8 +79,13 @@ impl Service {
         self.act_for(&call.fence, deadline).await?;
         let source: Arc<str> = call.source.into();
         let inspected = source.clone();
-        let inspect =
-            move |isolates: &mut Isolates, deadline: &_| isolates.inspect(&inspected, deadline);
+        // The operator and `flower dev` send the stored bundle again, which must keep working.
+        let stored = deploy::is_deployed(&*self.consensus.view(), &source)
+            .map_err(|e| unreadable(&self.env.tasks, &e))?;
+        let inspect = move |isolates: &mut Isolates, deadline: &_| match stored {
+            true => isolates.inspect_stored(&inspected, deadline),
+            false => isolates.inspect(&inspected, deadline),
+        };
         let manifest = self
             .workers
             .load(deadline, inspect)

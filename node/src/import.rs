@@ -109,7 +109,7 @@ impl Service {
             Err(why) => return Err(refused(&format!("invalid bundle: {why}"))),
         };
         let inspect =
-            move |isolates: &mut Isolates, deadline: &_| isolates.inspect(&bundle, deadline);
+            move |isolates: &mut Isolates, deadline: &_| isolates.inspect_stored(&bundle, deadline);
         let inspected = self.workers.load(deadline, inspect).await?;
         inspected
             .map(Some)

@@ -638,6 +638,15 @@ impl Isolates {
         js::inspect(source, &self.limits, deadline)
     }
 
+    /// Like [`Self::inspect`], without the checks that apply only to new deployments.
+    pub(crate) fn inspect_stored(
+        &self,
+        source: &str,
+        deadline: &Deadline,
+    ) -> Result<flower_api::manifest::Manifest, BundleError> {
+        js::inspect_stored(source, &self.limits, deadline)
+    }
+
     fn isolate(&mut self, view: &dyn View, hash: &str) -> Result<&mut Isolate, CallError> {
         let active = deploy::active(view)?.filter(|(active, ..)| active == hash);
         let since = active.map_or(Revision(0), |(_, since, _)| since);

@@ -135,7 +135,7 @@ fn misuses(app: &str) {
         "{why}"
     );
     for part in [
-        "error: derived value age, line 3: Date.now() is an error there",
+        "error: derived value age, line 3: Date.now() is not allowed",
         "onError \"reject\" without materialize",
         " of 20000 gas",
     ] {

@@ -105,11 +105,8 @@ async fn a_cell_is_explained_by_what_it_read_and_who_reads_it() {
     assert!(text.contains("not stored: orders has no row"), "{text}");
     for (args, why) in [
         (["cell", "totals", order], "it has: subtotal, total"),
-        (
-            ["cell", "total", r#"{"customer":"x"}"#],
-            "the key does not fit",
-        ),
-        (["cell", "total", "7"], "the key does not fit"),
+        (["cell", "total", r#"{"customer":"x"}"#], "invalid key"),
+        (["cell", "total", "7"], "invalid key"),
     ] {
         let (code, said) = shop.explain("text", &args);
         assert_eq!(code, 3, "{said}");

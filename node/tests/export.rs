@@ -410,3 +410,30 @@ async fn a_re_encoded_export_imports_from_a_file_or_standard_input() {
         }
     }
 }
+
+/// The export was written by the first release, which accepted `t.number(0, 5)`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn stricter_declarations_do_not_apply_to_a_restored_bundle() {
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/released/ignored-bounds.ndjson"
+    );
+    let node = empty().await;
+    let (code, _, error) = flower(&["import", file], &node);
+    assert_eq!(code, 0, "{error}");
+    let dir = tempfile::tempdir().unwrap();
+    let (copy, app) = (dir.path().join("copy"), dir.path().join("app.js"));
+    export(&node, &copy);
+    let restored = lines(&copy);
+    assert_eq!(restored["row"][0]["value"]["stars"], -99);
+
+    let source = restored["bundle"][0]["source"].as_str().unwrap();
+    let deploy = |source: &str| {
+        std::fs::write(&app, source).unwrap();
+        flower(&["deploy", app.to_str().unwrap()], &node)
+    };
+    let (code, _, error) = deploy(source);
+    assert_eq!(code, 0, "{error}");
+    let (code, _, error) = deploy(&format!("{source}// changed"));
+    assert!(code != 0 && error.contains("t.number()"), "{error}");
+}

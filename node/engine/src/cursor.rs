@@ -29,7 +29,7 @@ const CHUNK_ROWS: u64 = 64;
 /// What a script is thrown for a paging cursor that does not belong here. Without what the
 /// client sent: QuickJS cuts messages, and this one is known again by its text.
 pub(crate) const BAD_CURSOR: &str =
-    "the cursor is not of this range: it is what the page before answered, for the same range";
+    "invalid cursor: pass the cursor returned with the previous page of the same range";
 
 /// What a handler asks for.
 #[derive(Debug, Clone)]
@@ -153,11 +153,11 @@ impl Transaction {
         };
         if let Some(derived) = deployment.manifest.derived.get(wanted.table) {
             if self.graph.evaluating() {
-                let why = "the index of a derived value has no place inside a derived value";
+                let why = "a derived value cannot read the index of a derived value";
                 return Err(fail(why.into()));
             }
             if derived.index.as_deref() != Some(wanted.index) {
-                return Err(fail("there is no such index".into()));
+                return Err(fail("the index does not exist".into()));
             }
             let prefix =
                 record::index_prefix(wanted.table, &deployment.generation.named(wanted.index));
@@ -170,7 +170,9 @@ impl Transaction {
         let table = declared(deployment, wanted.table)?;
         if wanted.index.is_empty() {
             if self.graph.evaluating() {
-                return Err(fail("inside a derived value: name an index".into()));
+                return Err(fail(
+                    "a derived value cannot scan a whole table; use an index".into(),
+                ));
             }
             let prefix = record::table_prefix(wanted.table);
             let range = range::bounds(&prefix, &[], IdTail::Row, ops).map_err(fail)?;
@@ -179,7 +181,7 @@ impl Transaction {
         let index = table
             .indexes
             .get(wanted.index)
-            .ok_or_else(|| fail("there is no such index".into()))?;
+            .ok_or_else(|| fail("the index does not exist".into()))?;
         let physical = deployment.stored_index(wanted.table, wanted.index);
         let prefix = record::index_prefix(wanted.table, physical);
         let fields: Vec<(&str, &FieldType)> = index
@@ -360,7 +362,7 @@ impl Transaction {
             }
         };
         if !ty.is_some_and(is_number) {
-            let why = format!("{}: '{field}' is not a field of numbers", wanted.table);
+            let why = format!("{}: '{field}' is not a numeric field", wanted.table);
             return Err(DbError::Wrong(why));
         }
         let mut cursor = self.cursor(wanted)?;

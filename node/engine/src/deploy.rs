@@ -94,7 +94,7 @@ pub struct PlannedDeployment {
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum DeployError {
     /// It does not fit the rows that exist; what and why, a line each.
-    #[error("the deployment is refused: {}", .0.join("; "))]
+    #[error("deployment rejected: {}", .0.join("; "))]
     Refused(Vec<String>),
     /// The state cannot be read.
     #[error(transparent)]
@@ -170,6 +170,16 @@ pub fn current(view: &dyn View) -> Result<Option<Arc<Deployment>>, ViewError> {
         Some((hash, ..)) => load(view, &hash),
         None => Ok(None),
     }
+}
+
+/// Whether this bundle is active or is being backfilled.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn is_deployed(view: &dyn View, source: &str) -> Result<bool, ViewError> {
+    let hash = record::hash(source);
+    Ok(active(view)?.is_some_and(|(active, ..)| active == hash)
+        || pending(view)?.is_some_and(|build| build.hash == hash))
 }
 
 /// Decides a deployment over the rows in `view`. Who may deploy over a managed application

@@ -44,10 +44,10 @@ pub struct Entry {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadEntry {
     /// A format of another version of the program.
-    #[error("log entry of format {0}; this version knows only format {FORMAT}")]
+    #[error("unsupported log entry format {0}; this version supports only format {FORMAT}")]
     UnknownFormat(u8),
     /// Damaged.
-    #[error("damaged log entry: {0}")]
+    #[error("corrupt log entry: {0}")]
     Damaged(String),
 }
 

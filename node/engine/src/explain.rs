@@ -52,7 +52,9 @@ pub fn cell(
         (_, fields) => {
             let fields: Vec<&str> = fields.iter().map(|(field, _)| field.as_str()).collect();
             let fields = fields.join(", ");
-            return Ok(Err(format!("{name}: the key is an object of {fields}")));
+            return Ok(Err(format!(
+                "{name}: the key must be an object with the fields {fields}"
+            )));
         }
     };
     let id = match CellId::new(name, declared, &key.to_string()) {
@@ -88,10 +90,10 @@ fn why(declared: &Derived, id: &CellId, stored: bool, root: bool) -> String {
         (_, true, _) => "a stored cell reads it".into(),
         (Materialize::Each(table), false, _) => format!("{table} has no row {of}"),
         (Materialize::Always, false, _) => {
-            "no mutation has read it, or nothing that it reads is there".into()
+            "no mutation has read it, or none of its inputs exist".into()
         }
         (Materialize::Demand, false, _) => {
-            "no stored cell reads it: whoever reads it evaluates it".into()
+            "no stored cell reads it, so it is computed on every read".into()
         }
     }
 }
@@ -102,7 +104,7 @@ fn content(
     id: &CellId,
     value: &[u8],
 ) -> Result<CellContent, ViewError> {
-    let damaged = || ViewError(format!("the cell {id:?} is damaged"));
+    let damaged = || ViewError(format!("the cell {id:?} is corrupt"));
     let cell = Cell::decode(value).ok_or_else(damaged)?;
     let (changed, _) = value.split_first_chunk::<8>().ok_or_else(damaged)?;
     let outcome = plain::value(&cell.outcome.json).map_err(|_| damaged())?;

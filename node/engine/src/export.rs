@@ -70,7 +70,7 @@ pub struct Exporter {
 }
 
 fn damaged(what: &str) -> ViewError {
-    ViewError(format!("{what} is damaged"))
+    ViewError(format!("{what} is corrupt"))
 }
 
 fn raw(json: &str) -> Result<Box<RawValue>, ViewError> {

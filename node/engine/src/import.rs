@@ -77,7 +77,7 @@ impl Mark {
         let parsed = mark.map(|bytes| serde_json::from_slice(&bytes));
         parsed
             .transpose()
-            .map_err(|e| ViewError(format!("the mark of the import is damaged: {e}")))
+            .map_err(|e| ViewError(format!("the import progress record is corrupt: {e}")))
     }
 
     /// Writes it.
@@ -154,7 +154,7 @@ pub fn trimmed(view: &dyn View, header: &Header, out: &mut PatchBuilder) -> Resu
 pub fn parse(text: &str) -> Result<Vec<Line>, String> {
     let lines = text.lines().enumerate();
     let parsed = lines.map(|(at, line)| {
-        serde_json::from_str(line).map_err(|e| format!("line {} of the page: {e}", at + 1))
+        serde_json::from_str(line).map_err(|e| format!("line {} of the batch: {e}", at + 1))
     });
     parsed.collect()
 }
@@ -192,7 +192,7 @@ pub fn write(
                 mark.written.receipts += 1;
             }
             _ => {
-                let why = "a page holds rows and receipts, or roots, and nothing else";
+                let why = "a batch must contain either rows and receipts, or only roots";
                 return Err(ImportError::Bad(why.into()));
             }
         }
@@ -200,7 +200,7 @@ pub fn write(
     let (bytes, most) = (patch.size(), limits::PATCH_BYTES);
     if bytes > most {
         return Err(ImportError::Bad(format!(
-            "the page becomes {bytes} bytes with its indexes; at most {most}: send fewer lines"
+            "the batch needs {bytes} bytes including index entries; the limit is {most}, so send fewer lines"
         )));
     }
     Ok(patch)
@@ -215,11 +215,11 @@ fn write_row(
     patch: &mut PatchBuilder,
 ) -> Result<Result<(), String>, ViewError> {
     if !codec::is_id(&line.id) {
-        return Ok(Err("its id is none".into()));
+        return Ok(Err("invalid id".into()));
     }
     let key = record::row_key(&line.table, &line.id);
     if view.get(Space::Data, &key)?.is_some() || patch.get(Space::Data, &key).is_some() {
-        return Ok(Err("it is there already".into()));
+        return Ok(Err("it already exists".into()));
     }
     Ok(put_row(deployment, last, line, key, patch))
 }
@@ -235,10 +235,12 @@ fn put_row(
     // Ids are made of revisions: one of a later revision would be made again.
     let next = codec::mint_id(Revision(last.0 + 1), 0).unwrap_or_default();
     if line.version > last || *id >= next {
-        return Err(format!("it is of a later revision than the export, {last}"));
+        return Err(format!(
+            "its revision is later than the export's revision {last}"
+        ));
     }
     let declared = deployment.manifest.tables.get(table);
-    let declared = declared.ok_or("the application declares no such table")?;
+    let declared = declared.ok_or("the application does not declare this table")?;
     let mut row = record::parse(table, line.value.get())?;
     let body = record::canonical(table, declared, &mut row)?;
     for (name, index) in &declared.indexes {
@@ -251,9 +253,9 @@ fn put_row(
 }
 
 fn write_receipt(line: &ReceiptLine, patch: &mut PatchBuilder) -> Result<(), String> {
-    let key: IdempotencyKey = line.key.parse().map_err(|_| "its key is none")?;
+    let key: IdempotencyKey = line.key.parse().map_err(|_| "invalid key")?;
     if line.subject.contains('\0') {
-        return Err("its subject is none".into());
+        return Err("invalid subject".into());
     }
     let scope = Scope {
         partition: flower_api::PartitionId::ROOT.to_string(),
@@ -263,7 +265,10 @@ fn write_receipt(line: &ReceiptLine, patch: &mut PatchBuilder) -> Result<(), Str
     let receipt = Receipt {
         revision: line.revision,
         mutation: line.mutation.clone(),
-        fingerprint: line.fingerprint.parse().map_err(|_| "bad fingerprint")?,
+        fingerprint: line
+            .fingerprint
+            .parse()
+            .map_err(|_| "invalid fingerprint")?,
         ended: match &line.ended {
             Wire::Result(json) => Ended::Result(json.get().to_owned()),
             Wire::ResultNotKept => Ended::ResultNotKept,
@@ -291,7 +296,9 @@ impl Roots {
             let declared = deployment.manifest.derived.get(name);
             match declared.filter(|d| d.materialize == Materialize::Always) {
                 Some(declared) => CellId::new(name, declared, line.key.get()),
-                None => Err(format!("the application keeps no cells of '{name}' so")),
+                None => Err(format!(
+                    "the application does not declare '{name}' with materialize: \"always\""
+                )),
             }
         });
         Ok(Self(cells.collect::<Result<_, _>>()?))

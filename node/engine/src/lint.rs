@@ -12,7 +12,7 @@ use missing::{Function, Missing};
 use tokens::{Token, tokens};
 
 pub mod missing;
-mod tokens;
+pub(crate) mod tokens;
 mod trial;
 
 /// All that was found.
@@ -84,7 +84,7 @@ pub fn look(source: &str, manifest: &Manifest, limits: &Limits) -> Result<Found,
             misuses.push(Misuse {
                 derived,
                 line: None,
-                what: format!("whatever the rows, it is an error: {why}"),
+                what: format!("it always fails: {why}"),
             });
         }
     }
@@ -115,7 +115,7 @@ fn hidden(source: &str, functions: &[(String, String)]) -> Vec<String> {
     let told = functions.iter().map(|(kind, text)| {
         let line = source.find(text).map(|at| line(source, at));
         let line = line.map_or_else(String::new, |line| format!("line {line}: "));
-        format!("{line}a {kind} is not exported, so that nobody can call it")
+        format!("{line}a {kind} is not exported and cannot be called")
     });
     told.collect()
 }
@@ -126,8 +126,8 @@ fn advice(manifest: &Manifest) -> Vec<String> {
     });
     idle.map(|(name, _)| {
         format!(
-            "derived value {name} has onError \"reject\" without materialize: a write that gives it \
-             an error is refused only where a stored cell reads it"
+            "derived value {name} has onError \"reject\" without materialize, so its errors \
+             only reject a write when a stored cell reads it"
         )
     })
     .collect()
@@ -212,24 +212,24 @@ fn misused(text: &str, manifest: &Manifest) -> Vec<(usize, String)> {
         let next = |texts: &[&str]| is(&tokens, n + 1, texts);
         let of_db = Some(token.text) == db && after != ".";
         let (what, lacks) = match token.text {
-            "Date" if after == "new" && (next(&["(", ")"]) || !next(&["("])) => ("()", "clock"),
-            "Date" if after != "." && after != "new" && next(&["("]) => ("()", "clock"),
-            "Date" if next(&[".", "now"]) => (".now()", "clock"),
+            "Date" if after == "new" && (next(&["(", ")"]) || !next(&["("])) => ("()", "the clock"),
+            "Date" if after != "." && after != "new" && next(&["("]) => ("()", "the clock"),
+            "Date" if next(&[".", "now"]) => (".now()", "the clock"),
             "Math" if next(&[".", "random"]) => (".random()", "random numbers"),
-            _ if of_db && next(&[".", "now"]) => (".now", "clock"),
+            _ if of_db && next(&[".", "now"]) => (".now", "the clock"),
             _ if of_db && next(&[".", "random", "("]) => (".random()", "random numbers"),
             _ if of_db && next(&[".", "uuid", "("]) => (".uuid()", "random numbers"),
             _ => continue,
         };
         let new = if after == "new" { "new " } else { "" };
         let what = format!("{new}{}{what}", token.text);
-        let why = format!("{what} is an error there: a derived value has no {lacks}");
+        let why = format!("{what} is not allowed: a derived value cannot use {lacks}");
         out.push((token.at, why));
     }
     out.extend(scans(&tokens, manifest).into_iter().map(|scan| {
         let Scan { table, method, .. } = scan;
         let why = format!(
-            "{table}.{method}() is an error there: a derived value reads ranges of indexes, as in \
+            "{table}.{method}() is not allowed: a derived value cannot scan a whole table; use \
              {table}.INDEX.range({{ … }})"
         );
         (scan.at, why)
@@ -287,7 +287,7 @@ mod tests {
         for (function, expected) in [
             (
                 "(db) => db.now",
-                "db.now is an error there: a derived value has no clock",
+                "db.now is not allowed: a derived value cannot use the clock",
             ),
             ("e => e.now", "e.now is"),
             ("function (db) { return db . now }", "db.now is"),
@@ -297,12 +297,12 @@ mod tests {
             ("() => Date().length", "Date() is"),
             (
                 "() => Math.random()",
-                "Math.random() is an error there: a derived value has no random",
+                "Math.random() is not allowed: a derived value cannot use random",
             ),
             ("(db) => db.uuid().length", "db.uuid() is"),
             (
                 "(db) => db.a.all().length",
-                "a.all() is an error there: a derived value reads ranges",
+                "a.all() is not allowed: a derived value cannot scan",
             ),
             ("(db) => db.a.count()", "a.count() is"),
             ("(db) => db.a.range({ id: 'x' }).count()", "a.range() is"),
@@ -336,16 +336,16 @@ mod tests {
         for (function, expected) in [
             (
                 "() => late()",
-                "whatever the rows, it is an error: a derived value has no clock",
+                "it always fails: a derived value cannot use the clock",
             ),
-            ("({ now }) => now", "a derived value has no clock"),
+            ("({ now }) => now", "a derived value cannot use the clock"),
             (
                 "({ a }) => a.count()",
-                "inside a derived value: name an index",
+                "a derived value cannot scan a whole table; use an index",
             ),
             (
                 "(db) => db['a'].all().length",
-                "inside a derived value: name an index",
+                "a derived value cannot scan a whole table; use an index",
             ),
             ("(db) => db.a.insert({})", "a derived value cannot write"),
         ] {
@@ -402,7 +402,7 @@ mod tests {
             const renamed = query({}, () => 2);
             export { renamed as two };",
         );
-        let told = "line 6: a mutation is not exported, so that nobody can call it";
+        let told = "line 6: a mutation is not exported and cannot be called";
         assert_eq!(found.advice, [told]);
     }
 

@@ -122,11 +122,11 @@ fn finish(
     let unknown = wanted.keys().find(|k| !order.contains(&k.as_str()));
     Err(match unknown {
         Some(field) => format!(
-            "'{field}' is not a field here; they are {}",
+            "unknown range field '{field}'; expected one of {}",
             order.join(", ")
         ),
         None => format!(
-            "a range gives values for the first fields of {} in order, and at most one range, the last",
+            "a range must use a prefix of the fields {}, and only its last field may have bounds",
             order.join(", ")
         ),
     })
@@ -159,12 +159,12 @@ const OPS: [&str; 4] = ["gt", "gte", "lt", "lte"];
 fn check_ops(field: &str, ops: &Map<String, Value>) -> Result<(), String> {
     if let Some(op) = ops.keys().find(|k| !OPS.contains(&k.as_str())) {
         return Err(format!(
-            "'{field}' does not know '{op}'; it knows gt, gte, lt, lte"
+            "'{field}' has an unknown operator '{op}'; expected gt, gte, lt or lte"
         ));
     }
     let both = |a: &str, b: &str| ops.contains_key(a) && ops.contains_key(b);
     if both("gt", "gte") || both("lt", "lte") {
-        return Err(format!("'{field}' has two bounds on one side"));
+        return Err(format!("'{field}' has two lower or two upper bounds"));
     }
     Ok(())
 }

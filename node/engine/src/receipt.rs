@@ -36,11 +36,17 @@ impl IdempotencyKey {
 
     /// The time inside a UUIDv7, milliseconds since 1970; absent for any other key.
     pub fn time_ms(&self) -> Option<u64> {
-        // Only the hyphenated form is taken for a UUID; other forms are plain text.
-        if self.0.len() != 36 {
+        // The IETF draft sends the key in quotes. They stay part of the stored key.
+        let unquoted = self
+            .0
+            .strip_prefix('"')
+            .and_then(|key| key.strip_suffix('"'));
+        let text = unquoted.unwrap_or(&self.0);
+        // Only the hyphenated form counts as a UUID.
+        if text.len() != 36 {
             return None;
         }
-        let id = uuid::Uuid::try_parse(&self.0).ok()?;
+        let id = uuid::Uuid::try_parse(text).ok()?;
         if id.get_version_num() != 7 {
             return None;
         }
@@ -238,7 +244,7 @@ impl Receipt {
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ViewError> {
-        let bad = |why: String| ViewError(format!("a stored receipt is damaged: {why}"));
+        let bad = |why: String| ViewError(format!("a stored receipt is corrupt: {why}"));
         let (revision, rest) = bytes
             .split_first_chunk::<8>()
             .ok_or_else(|| bad("it is too short".into()))?;
@@ -361,8 +367,8 @@ pub fn key_reused(key: &IdempotencyKey, mutation: &str) -> Problem {
         code::KEY_REUSED,
         "Key reused",
         format!(
-            "key '{key}' stands for another call of '{mutation}', with other arguments or \
-             another name; send a new key with a new call"
+            "key '{key}' was already used for a different call to '{mutation}'; use a new key \
+             for each new call"
         ),
     )
 }
@@ -373,9 +379,9 @@ fn key_expired(key: &IdempotencyKey, now_ms: u64, retention_ms: u64) -> Problem 
         code::KEY_EXPIRED,
         "Key expired",
         format!(
-            "key '{key}' is older than receipts are kept ({} s), unless the clock that it was made \
-             by is behind: whether it ran is no longer known, so it is not run now; look at the \
-             data, then call with a new key",
+            "key '{key}' is older than the receipt retention period ({} s), or the client's \
+             clock is behind. The call was not run, but an earlier attempt may have been; check \
+             the data, then call with a new key",
             retention_ms / 1_000
         ),
     );
@@ -392,7 +398,7 @@ pub(crate) fn trimmed_ms(view: &dyn View) -> Result<Option<u64>, ViewError> {
         .map(|bytes| {
             <[u8; 8]>::try_from(&bytes[..])
                 .map(u64::from_be_bytes)
-                .map_err(|_| ViewError("the trim watermark is damaged".into()))
+                .map_err(|_| ViewError("the trim watermark is corrupt".into()))
         })
         .transpose()
 }
@@ -444,7 +450,7 @@ pub fn trim(view: &dyn View, cutoff_ms: u64, limit: usize) -> Result<Trim, ViewE
         },
     )?;
     if damaged {
-        return Err(ViewError("the index of receipts by age is damaged".into()));
+        return Err(ViewError("the receipt expiry index is corrupt".into()));
     }
     if let (true, Some(watermark)) = (out.trimmed > 0, watermark) {
         out.patch

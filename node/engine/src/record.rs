@@ -87,7 +87,7 @@ pub(crate) fn index_key(
     let (bytes, most) = (counted_bytes(&key, physical), limits::KEY_BYTES);
     if bytes > most {
         return Err(format!(
-            "the index on {} of table {table} would need a key of {bytes} bytes; at most {most}",
+            "the index on {} of table {table} would need a key of {bytes} bytes; the limit is {most}",
             on.join(", ")
         ));
     }
@@ -123,7 +123,7 @@ pub(crate) fn canonical(name: &str, table: &Table, row: &mut Row) -> Result<Stri
     let mut errors = Errors::default();
     types::check_fields(&table.fields, row, "", &mut errors);
     if !errors.0.is_empty() {
-        return Err(format!("a row of {name} does not fit: {}", errors.text()));
+        return Err(format!("invalid row for {name}: {}", errors.text()));
     }
     let mut ordered = Row::new();
     for (field, ty) in &table.fields {
@@ -133,7 +133,8 @@ pub(crate) fn canonical(name: &str, table: &Table, row: &mut Row) -> Result<Stri
         }
     }
     *row = ordered;
-    serde_json::to_string(row).map_err(|e| format!("a row of {name} has no JSON form: {e}"))
+    serde_json::to_string(row)
+        .map_err(|e| format!("a row of {name} cannot be represented as JSON: {e}"))
 }
 
 /// Whether two rows are the same to a script, which sees the order of the fields within them too.
@@ -167,7 +168,8 @@ pub(crate) fn parse(name: &str, json: &str) -> Result<Row, String> {
     plain::object(json).map_err(|error| {
         let why = match half_character(json) {
             Some(field) => format!(
-                "its field '{field}' holds half of a character (a surrogate without its other half), as when a text is cut in the middle of one; only whole characters can be stored"
+                "field '{field}' contains an unpaired surrogate, probably because a string was cut \
+             in the middle of a character; use toWellFormed()"
             ),
             None => error.to_string(),
         };

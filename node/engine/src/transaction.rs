@@ -242,8 +242,9 @@ impl Transaction {
             let why = format!("{table}.insert: ids are generated; leave 'id' out");
             return Err(DbError::Wrong(why));
         }
-        let id = codec::mint_id(self.stamp.revision, self.minted)
-            .ok_or_else(|| DbError::Wrong(format!("{table}.insert: no more ids in one call")))?;
+        let id = codec::mint_id(self.stamp.revision, self.minted).ok_or_else(|| {
+            DbError::Wrong(format!("{table}.insert: too many inserts in one call"))
+        })?;
         self.minted += 1;
         self.write(table, declared, &id, None, Some(row))?;
         Ok(id)
@@ -433,10 +434,10 @@ fn size(key: &[u8], value: Option<&Bytes>) -> u64 {
 /// The declaration of a table.
 pub(crate) fn declared<'a>(deployment: &'a Deployment, table: &str) -> Result<&'a Table> {
     let found = deployment.manifest.tables.get(table);
-    found.ok_or_else(|| DbError::Wrong(format!("there is no table '{table}'")))
+    found.ok_or_else(|| DbError::Wrong(format!("table '{table}' does not exist")))
 }
 
 /// A stored row that cannot be read.
 pub(crate) fn damaged(table: &str, id: &str) -> DbError {
-    ViewError(format!("row '{id}' of table {table} is damaged")).into()
+    ViewError(format!("row '{id}' of table {table} is corrupt")).into()
 }

@@ -43,8 +43,8 @@ fn kind(value: &Value) -> &'static str {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",
         Value::Number(_) => "a number",
-        Value::String(_) => "a text",
-        Value::Array(_) => "a list",
+        Value::String(_) => "a string",
+        Value::Array(_) => "an array",
         Value::Object(_) => "an object",
     }
 }
@@ -65,7 +65,7 @@ pub(crate) fn check(ty: &FieldType, value: &Value, pointer: &str, errors: &mut E
         }
         (FieldType::Id { table }, Value::String(id)) => {
             if !codec::is_id(id) {
-                errors.add(pointer, format!("is not an id of a row of {table}"));
+                errors.add(pointer, format!("is not a valid id for table {table}"));
             }
         }
         (FieldType::Text { max }, Value::String(text)) => check_text(text, *max, pointer, errors),
@@ -97,14 +97,14 @@ pub(crate) fn check(ty: &FieldType, value: &Value, pointer: &str, errors: &mut E
 pub(crate) fn name(ty: &FieldType) -> String {
     match ty {
         FieldType::Id { table } => format!("an id of {table}"),
-        FieldType::Text { .. } => "a text".into(),
-        FieldType::Int { .. } => "a whole number".into(),
+        FieldType::Text { .. } => "a string".into(),
+        FieldType::Int { .. } => "an integer".into(),
         FieldType::Number => "a number".into(),
         FieldType::Bool => "true or false".into(),
         FieldType::Time => "a time in milliseconds".into(),
         FieldType::Json => "any JSON".into(),
         FieldType::OneOf { values } => format!("one of {}", values.join(", ")),
-        FieldType::List { item, .. } => format!("a list of {}", name(item)),
+        FieldType::List { item, .. } => format!("an array (each item {})", name(item)),
         FieldType::Record { .. } => "an object".into(),
         FieldType::Optional { inner } => format!("{} or absent", name(inner)),
     }
@@ -125,7 +125,7 @@ fn check_int(
             (None, Some(max)) => format!("of at most {max}"),
             (None, None) => "within ±(2^53 - 1)".to_owned(),
         };
-        errors.add(pointer, format!("must be a whole number {range}"));
+        errors.add(pointer, format!("must be an integer {range}"));
         return;
     }
     let whole = number as i64;
@@ -165,7 +165,7 @@ pub(crate) fn check_fields(
             None if matches!(ty, FieldType::Optional { .. }) => {}
             None => errors.add(
                 &child(pointer, field),
-                format!("is missing; it is {}", name(ty)),
+                format!("is missing; expected {}", name(ty)),
             ),
         }
     }
@@ -175,8 +175,8 @@ pub(crate) fn check_fields(
     {
         let known: Vec<&str> = fields.iter().map(|(f, _)| f.as_str()).collect();
         let detail = match known.as_slice() {
-            [] => "is not known; nothing is expected here".to_owned(),
-            known => format!("is not known; known are {}", known.join(", ")),
+            [] => "unknown field; no fields are expected".to_owned(),
+            known => format!("unknown field; expected one of {}", known.join(", ")),
         };
         errors.add(&child(pointer, unknown), detail);
     }

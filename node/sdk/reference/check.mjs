@@ -123,6 +123,10 @@ function recompute(reference, roots) {
 function sameError(theirs, ours) {
   if (theirs.name !== ours.name || theirs.code !== ours.code) return false;
   if (!isDeepStrictEqual(theirs.data, ours.data)) return false;
+  // Cells stored by earlier versions word a type mismatch differently.
+  if (theirs.message.includes("it returned what it does not declare")) {
+    return ours.message.includes("the result does not match the declared type");
+  }
   const worded = theirs.name === "Error" || theirs.name === "Fault";
   return !worded || theirs.message === ours.message;
 }

@@ -116,11 +116,11 @@ cases["an error is an outcome, is rethrown once wrapped, and is caught"] = (is) 
   is(world.cells()[2], `outer["${id}"]: "Fault fourteen: fourteen" @3`);
   is(world.mutate("read", { id }).fault, { code: "fourteen", status: 414, data: { n: 14 }, message: "fourteen" });
   world.mutate("set", { n: 15 });
-  is(world.cells()[0], `inner["${id}"]: !inner: it returned what it does not declare: must be a whole number, not a text @1`);
+  is(world.cells()[0], `inner["${id}"]: !inner: the result does not match the declared type: must be an integer, not a string @1`);
   world.mutate("set", { n: 16 });
-  is(world.cells()[0], `inner["${id}"]: !inner: it returned what it does not declare: must be a whole number, not undefined @1`);
+  is(world.cells()[0], `inner["${id}"]: !inner: the result does not match the declared type: must be an integer, not undefined @1`);
   world.mutate("set", { n: 17 });
-  is(world.cells()[0], `inner["${id}"]: !inner: it returned what it does not declare: must be at most 9, not 17 @1`);
+  is(world.cells()[0], `inner["${id}"]: !inner: the result does not match the declared type: must be at most 9, not 17 @1`);
   is(world.query("wrongKey"), { result: "TypeError" });
 };
 

@@ -114,7 +114,7 @@ export class Reference {
       if (session.refusal) throw session.refusal;
       const result = JSON.parse(jsonOf(value));
       const found = declared.returns ? wrong(faults(declared.returns, result)) : "";
-      if (found !== "") return { internal: `it returned what it does not declare: ${found}` };
+      if (found !== "") return { internal: `the result does not match the declared type: ${found}` };
       if (writable) this.#commit(session);
       return { result };
     } catch (thrown) {

@@ -43,7 +43,7 @@ function matcher(fields, where, name) {
 }
 
 function whole(n, what) {
-  if (!Number.isInteger(n) || n < 0) throw new TypeError(`${what} must be a whole number`);
+  if (!Number.isInteger(n) || n < 0) throw new TypeError(`${what} must be an integer`);
   return n;
 }
 
@@ -91,7 +91,7 @@ export class Range {
   }
   sum(what) {
     if (typeof what === "string" && this.#at.numeric?.(what) !== true) {
-      throw new TypeError(`${this.#at.name}: '${what}' is not a field of numbers`);
+      throw new TypeError(`${this.#at.name}: '${what}' is not a numeric field`);
     }
     const of = typeof what === "string" ? (row) => row[what] ?? 0 : what;
     return this.all().reduce((total, row) => total + of(row), 0);

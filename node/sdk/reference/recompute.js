@@ -25,11 +25,25 @@ class DerivedError extends Error {
   }
 }
 
-/** JSON of a value as results have it; throws what is wrong with it. */
+/** Whether JSON would drop or change the value, ignoring its contents. */
+function isLossy(value) {
+  if (typeof value === "number") return !Number.isFinite(value);
+  if (typeof value === "function" || typeof value === "symbol") return true;
+  if (typeof value !== "object" || value === null || Array.isArray(value)) return false;
+  if ([Object.prototype, null].includes(Object.getPrototypeOf(value))) return false;
+  return value instanceof Error || Object.keys(value).length === 0;
+}
+
+/** Serializes a result. Throws if JSON cannot represent it. */
 export function jsonOf(value) {
-  const text = JSON.stringify(value === undefined ? null : value);
-  if (text === undefined) throw new TypeError(`it returned a ${typeof value}`);
-  return text;
+  return JSON.stringify(value ?? null, function (key, item) {
+    if (isLossy(item) || (item === null && this[key] instanceof Date)) {
+      // The differential tests return a Map and compare the message exactly.
+      const what = item instanceof Map ? "a Map; convert it with Object.fromEntries(map)" : "not JSON";
+      throw new TypeError(`invalid result: ${key === "" ? "the value" : `'${key}'`} is ${what}`);
+    }
+    return item;
+  });
 }
 
 /** `{ name, message, … }` of whatever was thrown. */
@@ -51,7 +65,7 @@ export function keyText(of, key) {
     throw new TypeError(`${of.name}: a key is an object of its fields`);
   }
   const found = wrong(fieldFaults(of.key, key));
-  if (found !== "") throw new TypeError(`${of.name}: the key does not fit: ${found}`);
+  if (found !== "") throw new TypeError(`${of.name}: invalid key: ${found}`);
   return JSON.stringify(Object.fromEntries(of.key.map(([name]) => [name, key[name]])));
 }
 
@@ -164,7 +178,7 @@ export class Recomputation {
   }
 
   #value(of, value) {
-    const unfit = (why) => new Error(`${of.name}: it returned what it does not declare: ${why}`);
+    const unfit = (why) => new Error(`${of.name}: the result does not match the declared type: ${why}`);
     if (value === undefined && !isOptional(of.type)) throw unfit(`must be ${describe(of.type)}, not undefined`);
     const json = JSON.parse(jsonOf(value));
     const found = wrong(faults(of.type, json));
@@ -203,9 +217,9 @@ export class Recomputation {
     const refuse = (why) => () => {
       throw new TypeError(why);
     };
-    Object.defineProperty(db, "now", { get: refuse("a derived value has no clock") });
+    Object.defineProperty(db, "now", { get: refuse("a derived value cannot use the clock") });
     for (const [name, { indexes }] of this.app.tables) {
-      const unindexed = refuse(`${name}: inside a derived value: name an index`);
+      const unindexed = refuse(`${name}: a derived value cannot scan a whole table; use an index`);
       const api = { get: (id) => this.#row(name, id), range: unindexed, all: unindexed, count: unindexed };
       for (const write of ["insert", "patch", "replace", "delete"]) {
         api[write] = refuse(`${name}.${write}: a derived value cannot write`);

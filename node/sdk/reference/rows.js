@@ -88,7 +88,7 @@ export class Rows {
     const { fields } = this.tables.get(name);
     const plain = JSON.parse(JSON.stringify(given));
     const found = wrong(fieldFaults(fields, plain));
-    if (found !== "") throw new TypeError(`a row of ${name} does not fit: ${found}`);
+    if (found !== "") throw new TypeError(`invalid row for ${name}: ${found}`);
     const row = { id };
     for (const [field, type] of fields) {
       const value = plain[field];

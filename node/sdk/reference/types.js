@@ -52,13 +52,13 @@ export function describe(type) {
   switch (type.kind) {
     case "optional": return `${describe(type.inner)} or absent`;
     case "id": return `an id of ${type.table}`;
-    case "text": return "a text";
-    case "int": return "a whole number";
+    case "text": return "a string";
+    case "int": return "an integer";
     case "number": return "a number";
     case "bool": return "true or false";
     case "time": return "a time in milliseconds";
     case "oneOf": return `one of ${type.texts.join(", ")}`;
-    case "list": return `a list of ${describe(type.item)}`;
+    case "list": return `an array (each item ${describe(type.item)})`;
     case "record": return "an object";
     default: return "any JSON";
   }
@@ -66,8 +66,8 @@ export function describe(type) {
 
 function sort(value) {
   if (value === null) return "null";
-  if (Array.isArray(value)) return "a list";
-  return { boolean: "a boolean", number: "a number", string: "a text" }[typeof value] ?? "an object";
+  if (Array.isArray(value)) return "an array";
+  return { boolean: "a boolean", number: "a number", string: "a string" }[typeof value] ?? "an object";
 }
 
 function below(pointer, name) {
@@ -77,7 +77,7 @@ function below(pointer, name) {
 
 function wholeNumber(value, least, most, at, found) {
   if (value % 1 !== 0 || Math.abs(value) > LARGEST) {
-    found.push([at, "must be a whole number within ±(2^53 - 1)"]);
+    found.push([at, "must be an integer within ±(2^53 - 1)"]);
     return;
   }
   if (least !== undefined && value < least) found.push([at, `must be at least ${least}, not ${value}`]);
@@ -110,7 +110,7 @@ export function faults(type, value, at = "", found = []) {
       wholeNumber(value, undefined, undefined, at, found);
       return found;
     case "id string":
-      if (!ID.test(value)) found.push([at, `is not an id of a row of ${type.table}`]);
+      if (!ID.test(value)) found.push([at, `is not a valid id for table ${type.table}`]);
       return found;
     case "text string":
       text(value, type.most, at, found);
@@ -134,13 +134,13 @@ export function faults(type, value, at = "", found = []) {
 export function fieldFaults(fields, object, at = "", found = []) {
   for (const [name, type] of fields) {
     if (Object.hasOwn(object, name)) faults(type, object[name], below(at, name), found);
-    else if (!isOptional(type)) found.push([below(at, name), `is missing; it is ${describe(type)}`]);
+    else if (!isOptional(type)) found.push([below(at, name), `is missing; expected ${describe(type)}`]);
   }
   for (const name of Object.keys(object)) {
     if (fields.some(([known]) => known === name)) continue;
     const known = fields.map(([field]) => field).join(", ");
-    const instead = known === "" ? "nothing is expected here" : `known are ${known}`;
-    found.push([below(at, name), `is not known; ${instead}`]);
+    const instead = known === "" ? "no fields are expected" : `expected one of ${known}`;
+    found.push([below(at, name), `unknown field; ${instead}`]);
   }
   return found;
 }

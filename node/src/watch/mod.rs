@@ -295,19 +295,19 @@ fn refused(why: &Refused) -> Problem {
     let busy = |detail| Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable();
     match why {
         Refused::Watches(most) => busy(format!(
-            "this node serves {most} watches already; ask another one, or again in a moment"
+            "this node has reached its limit of {most} watches; retry shortly or use another node"
         ))
         .setting("FLOWER_LIMIT_WATCHES"),
         Refused::Queries(most) => Problem::new(
             413,
             code::TOO_LARGE,
             "Too large",
-            format!("a watch has at most {most} queries; open another one for more"),
+            format!("a watch is limited to {most} queries; open another watch for the rest"),
         )
         .setting("FLOWER_LIMIT_WATCH_QUERIES"),
         Refused::Bytes(most) => busy(format!(
-            "the names and arguments of all watches of this node would take more than {} MiB; \
-             ask another node, or watch less",
+            "the names and arguments of this node's watched queries would exceed {} MiB; use \
+             another node or watch fewer queries",
             most / MIB
         )),
         Refused::Twice(id) => bad(format!("two queries have the id '{}'", shown(id))),
@@ -322,8 +322,7 @@ pub fn gone() -> Problem {
         410,
         code::WATCH_GONE,
         "Watch gone",
-        "no node serves this watch any more; open a new one with the queries, their etags and \
-         the last event id",
+        "this watch no longer exists; open a new one with the queries, their etags and the last event id",
     )
 }
 
@@ -333,7 +332,7 @@ pub fn stopping() -> Problem {
         503,
         code::NOT_READY,
         "Not ready",
-        "this node stops; ask another one",
+        "this node is shutting down; use another node",
     )
     .retryable()
 }

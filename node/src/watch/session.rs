@@ -103,8 +103,8 @@ impl Session {
         let end = tokio::select! {
             biased;
             () = outbox.dropped() => End::Left,
-            () = closing.cancelled() => End::Moved("this node stops"),
-            () = env.tasks.stopping() => End::Moved("this node stops"),
+            () = closing.cancelled() => End::Moved("this node is shutting down"),
+            () = env.tasks.stopping() => End::Moved("this node is shutting down"),
             // Others need the room that its step takes up.
             () = outbox.is_cut() => End::Stalled(STUCK, "FLOWER_LIMIT_WATCH_STEP"),
             () = outbox.stalled(&env, stall) => End::Stalled(stall, "FLOWER_CLIENT_STALL_MS"),
@@ -118,7 +118,7 @@ impl Session {
                 let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
                 tracing::info!(
                     watch = %self.id, limit_ms, setting,
-                    "its client takes nothing of what waits for it; it is let go"
+                    "closing a watch whose client has stopped reading"
                 );
                 outbox.cut();
             }
@@ -295,7 +295,7 @@ impl Session {
         let outcome = self.watches.0.queries.outcome_at(key, deployment, view);
         let outcome = outcome.await;
         if let Err(problem) = &outcome {
-            tracing::debug!(watch = %self.id, %problem, "a step waits");
+            tracing::debug!(watch = %self.id, %problem, "watch update delayed");
         }
         outcome.ok()
     }
@@ -403,8 +403,8 @@ fn too_large(most: u64) -> Problem {
         code::TOO_LARGE,
         "Too large",
         format!(
-            "the results that changed at once have more than {most} bytes, the most for a step of \
-             a watch; watch less at once, or page the queries"
+            "the changed results exceed the limit of {most} bytes for one watch update; watch \
+             fewer queries or paginate them"
         ),
     )
     .setting("FLOWER_LIMIT_WATCH_STEP")

@@ -133,7 +133,7 @@ fn stored_deployments() {
         let view = with(&view, Space::Deploy, hash.as_bytes(), bytes);
         match deploy::load(&view, &hash) {
             Ok(_) => Depth::Whole,
-            Err(why) if why.0.contains("cut short") || why.0.contains("format") => Depth::Header,
+            Err(why) if why.0.contains("truncated") || why.0.contains("format") => Depth::Header,
             Err(_) => Depth::Body,
         }
     });
@@ -306,7 +306,7 @@ fn lines_of_exports() {
             match import::write(&empty, &deployment, &mut mark, &lines) {
                 Ok(_) => Depth::Whole,
                 // Header, bundle and end are lines of their own.
-                Err(why) if why.to_string().contains("and nothing else") => Depth::Whole,
+                Err(why) if why.to_string().contains("or only roots") => Depth::Whole,
                 Err(_) => Depth::Body,
             }
         },

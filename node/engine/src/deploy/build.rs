@@ -52,9 +52,10 @@ impl Fitting {
         let (table, what) = (&self.table, &self.what);
         let errors: String = errors.text().chars().take(MISFIT_CHARS).collect();
         Some(format!(
-            "table {table} has rows that do not fit: the deployment {what}; row {id}: {errors}. \
-             Deploy a version that takes old and new rows (an optional field, a wider type), \
-             change or delete the old ones, and deploy this one then"
+            "table {table} has rows that do not match the new schema: the deployment {what}; \
+             row {id}: {errors}. First deploy a version that accepts both old and new rows (an \
+             optional field or a wider type), update or delete the old rows, then deploy this \
+             version again"
         ))
     }
 }
@@ -183,7 +184,7 @@ pub struct FailedBuild {
 /// # Errors
 /// When the state cannot be read.
 pub fn pending(view: &dyn View) -> Result<Option<Build>, ViewError> {
-    read(view, meta::BUILD, "the record of a build")
+    read(view, meta::BUILD, "the backfill record")
 }
 
 /// The last build, when it failed.
@@ -191,7 +192,7 @@ pub fn pending(view: &dyn View) -> Result<Option<Build>, ViewError> {
 /// # Errors
 /// When the state cannot be read.
 pub fn failed(view: &dyn View) -> Result<Option<FailedBuild>, ViewError> {
-    read(view, meta::BUILD_FAILED, "the record of a failed build")
+    read(view, meta::BUILD_FAILED, "the record of a failed backfill")
 }
 
 fn read<T: for<'a> Deserialize<'a>>(

@@ -60,7 +60,7 @@ fn derived(before: &Manifest, after: &Manifest, out: &mut Vec<Difference>) {
     let kept = |derived: &Derived| derived.materialize != Materialize::Demand;
     for (name, declared) in &after.derived {
         let what = declaration(name, before.derived.get(name), declared);
-        let what = what.unwrap_or_else(|| format!("derived value {name} is computed anew"));
+        let what = what.unwrap_or_else(|| format!("derived value {name} will be recomputed"));
         let impact = match kept(declared) {
             true => Impact::NeedsBuild,
             false => Impact::Safe,
@@ -113,17 +113,17 @@ fn of_function(name: &str, old: &Function, new: &Function, out: &mut Vec<Differe
     }
     let mut breaks = Vec::new();
     if old.kind != new.kind {
-        breaks.push("becomes another kind of function".to_owned());
+        breaks.push("changes between query and mutation".to_owned());
     }
     if !fits(old.args.as_ref(), new.args.as_ref()) {
-        breaks.push("takes fewer arguments than before".to_owned());
+        breaks.push("rejects arguments that it accepted before".to_owned());
     }
     if !fits(new.returns.as_ref(), old.returns.as_ref()) {
-        breaks.push("may answer more than before".to_owned());
+        breaks.push("may return values that it did not return before".to_owned());
     }
     for (fault, status) in &new.errors {
         match old.errors.get(fault) {
-            None => breaks.push(format!("may end with the new fault '{fault}'")),
+            None => breaks.push(format!("may throw the new fault '{fault}'")),
             Some(before) if before != status => {
                 breaks.push(format!("the status of fault '{fault}' changes"));
             }
@@ -134,7 +134,7 @@ fn of_function(name: &str, old: &Function, new: &Function, out: &mut Vec<Differe
         push(
             out,
             Impact::Safe,
-            format!("function {name}: its declaration changes, and every call still fits"),
+            format!("function {name}: its declaration changes compatibly"),
         );
     }
     for why in breaks {
@@ -191,10 +191,10 @@ mod tests {
         assert_eq!(
             of(Impact::BreaksClients),
             [
-                "function m: may end with the new fault 'odd'",
+                "function m: may throw the new fault 'odd'",
                 "function m: the status of fault 'full' changes",
-                "function q: may answer more than before",
-                "function q: takes fewer arguments than before",
+                "function q: may return values that it did not return before",
+                "function q: rejects arguments that it accepted before",
                 "removes function gone",
             ]
         );
@@ -221,7 +221,7 @@ mod tests {
         };
         let built = |what: &str| [(Impact::NeedsBuild, what.to_owned())];
         assert_eq!(told(&before), built("adds derived value d"));
-        assert_eq!(told(&values), built("derived value d is computed anew"));
+        assert_eq!(told(&values), built("derived value d will be recomputed"));
         let keyed = |ty: &str| {
             manifest(&format!(
                 "{BEFORE}
@@ -230,7 +230,7 @@ mod tests {
         };
         let changed = "changes the declaration of derived value d";
         assert_eq!(told(&keyed("t.text(5)")), built(changed));
-        let lost = "; its key changes: cells kept so far whose keys do not fit are gone until a \
+        let lost = "; its key changes: stored cells that do not match the new key are dropped until a \
                     mutation reads them again";
         assert_eq!(told(&keyed("t.int()")), built(&format!("{changed}{lost}")));
     }

@@ -143,8 +143,8 @@ pub(super) fn declaration(name: &str, old: Option<&Derived>, new: &Derived) -> O
     let mut what = format!("changes the declaration of derived value {name}");
     let always = |derived: &Derived| derived.materialize == Materialize::Always;
     if always(old) && always(new) && !keeps_keys(old, new) {
-        what += "; its key changes: cells kept so far whose keys do not fit are gone until a \
-                 mutation reads them again";
+        what += "; its key changes: stored cells that do not match the new key are dropped until a \
+             mutation reads them again";
     }
     Some(what)
 }

@@ -110,7 +110,8 @@ pub fn page(
     }
     let missing = |hash: &str| ViewError(format!("the bundle {hash} is missing"));
     let load = |hash: &str| stored::read_bundle(&**view, hash)?.ok_or_else(|| missing(hash));
-    let (active, ..) = stored::read_active(&**view)?.ok_or_else(|| missing("that runs"))?;
+    let (active, ..) =
+        stored::read_active(&**view)?.ok_or_else(|| missing("of the active deployment"))?;
     let (deployment, running) = (load(&build.hash)?, load(&active)?);
     let mut patch = PatchBuilder::new();
     if let Err(why) = index(&**view, &mut build, &mut patch, rows, revision)? {

@@ -81,7 +81,8 @@ pub(super) fn plan(
     planner.run()?;
     let steps = planner.steps()?;
     if !steps.is_empty() && before.as_ref().is_some_and(|old| old.hash == hash) {
-        let why = "this version reads another manifest from the bundle that runs: change it";
+        let why = "this version of Flower reads different declarations from the active bundle; edit \
+             the bundle, for example by adding a comment, and deploy it again";
         return Err(DeployError::Refused(vec![why.into()]));
     }
     let (manifest, names) = (&planner.manifest, &planner.names);
@@ -230,7 +231,7 @@ impl<'a> Planner<'a> {
             Change::AddTable(table) => self.changes.push(format!("adds table {table}")),
             Change::Fits { table, what } => self.changes.push(format!("table {table}: {what}")),
             Change::DropTable(table) => {
-                let why = "it would be dropped; delete its rows first";
+                let why = "only an empty table can be dropped; delete its rows first";
                 if self.must_be_empty(&table, why)? {
                     self.changes.push(format!("drops the empty table {table}"));
                     self.names

@@ -45,7 +45,7 @@ pub(super) fn hash(source: &str) -> String {
 }
 
 pub(super) fn damaged(what: &str, why: impl std::fmt::Display) -> ViewError {
-    ViewError(format!("{what} is damaged: {why}"))
+    ViewError(format!("{what} is corrupt: {why}"))
 }
 
 pub(super) fn read_active(
@@ -94,13 +94,13 @@ pub(super) fn read_bundle(
     let what = format!("the bundle {hash}");
     let (revision, body) = value
         .split_first_chunk::<8>()
-        .ok_or_else(|| damaged(&what, "it is cut short"))?;
+        .ok_or_else(|| damaged(&what, "the record is truncated"))?;
     let json = match body.split_first() {
         Some((&FORMAT, json)) => json,
         Some((other, _)) => {
-            return Err(damaged(&what, format!("format {other} is not known")));
+            return Err(damaged(&what, format!("unknown format {other}")));
         }
-        None => return Err(damaged(&what, "it is cut short")),
+        None => return Err(damaged(&what, "the record is truncated")),
     };
     let stored: Stored = serde_json::from_slice(json).map_err(|e| damaged(&what, e))?;
     Ok(Some(Arc::new(Deployment {

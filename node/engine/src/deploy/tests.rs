@@ -375,7 +375,10 @@ fn an_entry_of_the_largest_size_fits_whatever_the_index_is_stored_as() {
     later.deploy(base).unwrap();
     later.fill(row(most + 1));
     let refused = later.deploy(indexed).unwrap_err();
-    assert!(refused.contains("4097 bytes; at most 4096"), "{refused}");
+    assert!(
+        refused.contains("4097 bytes; the limit is 4096"),
+        "{refused}"
+    );
 }
 
 #[test]
@@ -391,8 +394,8 @@ fn what_rows_do_not_fit_is_refused_with_the_reason() {
         ),
         (
             "n: t.text(), s: t.text(9), e: t.oneOf('a', 'b')",
-            "changes 'n' from a whole number to a text",
-            "/n: must be a text, not a number",
+            "changes 'n' from an integer to a string",
+            "/n: must be a string, not a number",
         ),
         (
             "n: t.int(2, 9), s: t.text(9), e: t.oneOf('a', 'b')",
@@ -412,12 +415,12 @@ fn what_rows_do_not_fit_is_refused_with_the_reason() {
         (
             "n: t.int(0, 9), s: t.text(9)",
             "removes the field 'e'",
-            "/e: is not known; known are n, s",
+            "/e: unknown field; expected one of n, s",
         ),
         (
             "",
             "removes the field 'n', removes the field 's'",
-            "/n: is not known",
+            "/n: unknown field",
         ),
     ] {
         let mut site = Site::new(base);
@@ -437,7 +440,7 @@ fn what_rows_do_not_fit_is_refused_with_the_reason() {
     site.fill(row);
     let error = site.deploy("table('other', {});").unwrap_err();
     assert!(
-        error.contains("things has 1 rows: it would be dropped"),
+        error.contains("things has 1 rows: only an empty table can be dropped"),
         "{error}"
     );
 }
@@ -487,7 +490,7 @@ fn rows_of_a_large_table_are_tried_in_pages() {
     };
     assert_eq!(
         begun().deploy(stricter).unwrap(),
-        ["table things: narrows 'n' (a whole number)"]
+        ["table things: narrows 'n' (an integer)"]
     );
     // One behind those that are looked at first.
     let mut site = begun();

@@ -177,7 +177,7 @@ pub(super) fn shown(rows: u64) -> String {
 /// # Errors
 /// When it is damaged.
 pub(super) fn row(table: &str, key: &[u8], value: &[u8]) -> Result<(String, Row), ViewError> {
-    let damaged = || ViewError(format!("a row of table {table} is damaged"));
+    let damaged = || ViewError(format!("a row of table {table} is corrupt"));
     let id = record::id_of_row_key(key).ok_or_else(damaged)?;
     let body = record::body(value).ok_or_else(damaged)?;
     let row = plain::object(body).map_err(|_| damaged())?;

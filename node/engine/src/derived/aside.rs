@@ -113,8 +113,8 @@ impl Transaction {
         if self.aside.bytes > self.limits.patch_bytes {
             let (setting, most) = (setting::BYTES_WRITTEN, self.limits.patch_bytes);
             let why = format!(
-                "a mutation wrote so much while it was built that its share for the build is \
-                 above {most} bytes ({setting})"
+                "a mutation during the backfill needed more than {most} bytes of additional writes \
+             for the new deployment ({setting})"
             );
             return self.fail_build(&build, why);
         }

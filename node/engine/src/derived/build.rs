@@ -229,10 +229,10 @@ impl Transaction {
         let too_many = match kind {
             _ if waiting.end => None,
             CELL => Some(
-                "must be made again because of what was written meanwhile: too many rows changed, \
-                 or too many of them read the same row or range",
+                "were invalidated by concurrent writes: too many rows changed, or too many cells \
+             read the same row or range. Deploy again when there are fewer writes",
             ),
-            CYCLE => Some("have met others that read each other in a circle"),
+            CYCLE => Some("depend on cells that form a cycle"),
             _ => None,
         };
         if let Some(why) = too_many {
@@ -453,8 +453,9 @@ impl Transaction {
         }
     }
 
-    /// An error of a cell ends the build, unless the application that runs has one there too. An
-    /// import makes the cells of that application itself: errors that it stores are outcomes.
+    /// A failed cell fails the backfill, unless it also fails in the active deployment. An import
+    /// stores every error, even under `onError: "reject"`: an export must be restorable when this
+    /// version rejects a value that the exporting version accepted.
     fn failing(&mut self) -> Result<()> {
         let Some(building) = &mut self.building else {
             return Ok(());
@@ -473,10 +474,10 @@ impl Transaction {
                 .derived
                 .get(id.name())
                 .is_some_and(|before| before.key == declared.key);
-            let excused = same_key
-                && declared.on_error == OnError::Store
-                && (own
-                    || self
+            let excused = own
+                || (same_key
+                    && declared.on_error == OnError::Store
+                    && self
                         .cell_before(&running, &id)?
                         .is_some_and(|cell| cell.outcome.failed));
             if !excused {

@@ -93,7 +93,7 @@ impl CellId {
     /// # Errors
     /// What is wrong with the key, for the application's author.
     pub fn new(name: &str, declared: &Derived, key: &str) -> Result<Self, String> {
-        let wrong = |why: String| format!("{name}: the key does not fit: {why}");
+        let wrong = |why: String| format!("{name}: invalid key: {why}");
         let object = plain::object(key).map_err(|e| wrong(e.to_string()))?;
         let mut errors = Errors::default();
         types::check_fields(&declared.key, &object, "", &mut errors);
@@ -103,12 +103,12 @@ impl CellId {
         let mut bytes = [name.as_bytes(), b"\0"].concat();
         for (field, _) in &declared.key {
             if !codec::push(&mut bytes, object.get(field).unwrap_or(&Value::Null)) {
-                return Err(wrong(format!("'{field}' has no order")));
+                return Err(wrong(format!("'{field}' is not sortable")));
             }
         }
         let (size, most) = (bytes.len() as u64, limits::KEY_BYTES);
         if size > most {
-            return Err(wrong(format!("it has {size} bytes; at most {most}")));
+            return Err(wrong(format!("it has {size} bytes; the limit is {most}")));
         }
         Ok(Self(bytes.into()))
     }

@@ -118,8 +118,9 @@ impl<'a> Checker<'a> {
     fn cell(&mut self, space: Space, key: &[u8], value: &[u8]) {
         let shown = key.escape_ascii();
         let Some((id, generation)) = CellId::at(space, key) else {
-            self.wrong
-                .push(format!("the key {shown} in {space} is not that of a cell"));
+            self.wrong.push(format!(
+                "the key {shown} in {space} is not a valid cell key"
+            ));
             return;
         };
         if generation != self.deployment.generation {
@@ -127,17 +128,18 @@ impl<'a> Checker<'a> {
         }
         let Some(declared) = self.deployment.manifest.derived.get(id.name()) else {
             self.wrong
-                .push(format!("{id:?} is of no declared derived value"));
+                .push(format!("{id:?} belongs to an undeclared derived value"));
             return;
         };
         if id.location(declared, generation) != (space, key.to_vec()) {
-            self.wrong.push(format!("{id:?} lies in the wrong place"));
+            self.wrong
+                .push(format!("{id:?} is stored under the wrong key"));
         }
         match Cell::decode(value) {
             Some(cell) => {
                 self.cells.insert(id, cell);
             }
-            None => self.wrong.push(format!("{id:?} is damaged")),
+            None => self.wrong.push(format!("{id:?} is corrupt")),
         }
     }
 
@@ -170,7 +172,7 @@ impl<'a> Checker<'a> {
         }
         for key in self.readers.difference(&expected) {
             wrong.push(format!(
-                "the reader record {} is of nothing",
+                "the reader record {} is orphaned",
                 key.escape_ascii()
             ));
         }
@@ -227,9 +229,7 @@ impl<'a> Checker<'a> {
                 }
             };
             if should.is_some_and(|should| should != cell.root) {
-                wrong.push(format!(
-                    "{id:?} is a root, or is none, and should not be so"
-                ));
+                wrong.push(format!("{id:?} has the wrong root flag"));
             }
         }
         for (name, declared) in &self.deployment.manifest.derived {

@@ -262,7 +262,7 @@ impl Transaction {
     fn judge(&self, name: &str, declared: &Derived, ended: Ended) -> Outcome {
         let unfit = |why: String| {
             Outcome::error(format!(
-                "{name}: it returned what it does not declare: {why}"
+                "{name}: the result does not match the declared type: {why}"
             ))
         };
         let (json, most) = match ended {
@@ -278,13 +278,13 @@ impl Transaction {
             Ended::Gas => {
                 let (share, setting) = (self.limits.cell_gas(), setting::GAS);
                 return Outcome::error(format!(
-                    "it used up its gas (limit {share}, a tenth of {setting})"
+                    "the function ran out of gas (limit {share}, a tenth of {setting})"
                 ));
             }
             Ended::Stack => {
                 let most = self.limits.stack_bytes;
                 return Outcome::error(format!(
-                    "it used up its stack (limit {most} bytes, which no setting changes): it calls itself too deep"
+                    "stack overflow (fixed limit of {most} bytes); reduce the depth of recursion"
                 ));
             }
         };
@@ -312,13 +312,13 @@ impl Transaction {
         let thrown: Failed =
             serde_json::from_str(&record::whole(json)).unwrap_or_else(|e| Failed {
                 name: "Error".into(),
-                message: format!("it threw what has no JSON form: {e}"),
+                message: format!("the thrown value cannot be represented as JSON: {e}"),
                 ..Failed::default()
             });
         if thrown.data.is_some() && bytes > most {
             let setting = setting::RECORD;
             return Outcome::error(format!(
-                "it threw a fault of {bytes} bytes; the limit is {most} ({setting})"
+                "the function threw a fault of {bytes} bytes; the limit is {most} ({setting})"
             ));
         }
         Outcome::failed(thrown)

@@ -117,7 +117,7 @@ impl Graph {
 }
 
 fn damaged(id: &CellId) -> DbError {
-    ViewError(format!("the cell {id:?} is damaged")).into()
+    ViewError(format!("the cell {id:?} is corrupt")).into()
 }
 
 impl Transaction {
@@ -132,7 +132,7 @@ impl Transaction {
         name: &str,
     ) -> Result<&'a Derived> {
         let found = deployment.manifest.derived.get(name);
-        found.ok_or_else(|| DbError::Wrong(format!("there is no derived value '{name}'")))
+        found.ok_or_else(|| DbError::Wrong(format!("derived value '{name}' does not exist")))
     }
 
     /// Makes the cell's state known.

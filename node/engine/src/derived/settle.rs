@@ -16,7 +16,7 @@ impl Transaction {
     pub(crate) fn next_dirty(&mut self, last: bool) -> Result<Step> {
         debug_assert!(
             !last || !self.graph.evaluating(),
-            "a handler ends when all that it asked for has"
+            "the handler returned while a derived value was still being evaluated"
         );
         if !self.writable || self.graph.evaluating() {
             return Ok(Step::Done);

@@ -29,14 +29,14 @@ pub(super) fn entry_key(
     let mut key = record::index_prefix(name, &of.named(index));
     let value = plain::value(&outcome.json).map_err(|e| e.to_string())?;
     if !codec::push(&mut key, &value) {
-        return Err(format!("{name}: its value has no order"));
+        return Err(format!("{name}: its value is not sortable"));
     }
     key.extend_from_slice(id.key());
     let bytes = record::counted_bytes(&key, &of.named(index));
     let most = limits::KEY_BYTES;
     if bytes > most {
         return Err(format!(
-            "{name}: index '{index}' would need a key of {bytes} bytes; at most {most}"
+            "{name}: index '{index}' would need a key of {bytes} bytes; the limit is {most}"
         ));
     }
     Ok(key)

@@ -25,13 +25,25 @@ struct Described {
     derived: Vec<(String, Derived)>,
     functions: Vec<(String, Function)>,
     problems: Vec<String>,
+    /// Arguments and options in declarations that have no effect.
+    ignored: Vec<String>,
 }
 
-/// The manifest in what `describe` answered.
-pub(super) fn manifest(described: &str) -> Result<Manifest, BundleError> {
+/// Where a bundle comes from, which decides how strictly it is checked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Origin {
+    New,
+    Stored,
+}
+
+/// Builds and validates the manifest from the output of `describe`.
+pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, BundleError> {
     let described: Described = serde_json::from_str(described)
         .map_err(|e| BundleError::one(format!("a declaration is malformed: {e}")))?;
     let mut problems = described.problems;
+    if origin == Origin::New {
+        problems.extend(described.ignored);
+    }
     let mut manifest = Manifest::default();
     for (name, table) in described.tables {
         if manifest.tables.insert(name.clone(), table).is_some() {
@@ -61,13 +73,15 @@ pub(super) fn manifest(described: &str) -> Result<Manifest, BundleError> {
 fn check(manifest: &Manifest, problems: &mut Vec<String>) {
     if manifest.functions.is_empty() {
         problems.push(
-            "it exports no functions: write `export const name = query({…}, (db, args) => …)`"
+            "the bundle exports no functions; add `export const name = query({…}, (db, args) => …)`"
                 .into(),
         );
     }
     if manifest.tables.len() > limits::TABLES {
         let (n, most) = (manifest.tables.len(), limits::TABLES);
-        problems.push(format!("it declares {n} tables; at most {most}"));
+        problems.push(format!(
+            "the bundle declares {n} tables; the limit is {most}"
+        ));
     }
     for (name, table) in &manifest.tables {
         check_name("a table", name, problems);
@@ -75,10 +89,12 @@ fn check(manifest: &Manifest, problems: &mut Vec<String>) {
     }
     if manifest.derived.len() > limits::TABLES {
         let (n, most) = (manifest.derived.len(), limits::TABLES);
-        problems.push(format!("it declares {n} derived values; at most {most}"));
+        problems.push(format!(
+            "the bundle declares {n} derived values; the limit is {most}"
+        ));
     }
     for (name, derived) in &manifest.derived {
-        check_name("derived value", name, problems);
+        check_name("a derived value", name, problems);
         check_derived(manifest, name, derived, problems);
     }
     for (name, function) in &manifest.functions {
@@ -86,7 +102,7 @@ fn check(manifest: &Manifest, problems: &mut Vec<String>) {
             problems.push("a function needs a name: export it as `export const name = …`".into());
         } else if !is_name(name) {
             let name = cut(name);
-            problems.push(format!("'{name}' is not a name for a function"));
+            problems.push(format!("'{name}' is not a valid function name"));
         }
         check_function(manifest, name, function, problems);
     }
@@ -114,12 +130,13 @@ fn cut(name: &str) -> String {
 fn check_name(what: &str, name: &str, problems: &mut Vec<String>) {
     if !is_name(name) {
         problems.push(format!(
-            "'{}' is not a name for {what}: letters, digits and _, a letter first, at most {NAME_CHARS}",
+            "'{}' is not a valid name for {what}: use at most {NAME_CHARS} letters, digits and \
+             underscores, starting with a letter",
             cut(name)
         ));
     } else if TAKEN.contains(&name) {
         problems.push(format!(
-            "{what} cannot be called '{name}': db has that name already"
+            "{what} cannot be called '{name}': the name is reserved"
         ));
     }
 }
@@ -129,10 +146,12 @@ fn check_table(manifest: &Manifest, name: &str, table: &Table, problems: &mut Ve
     for (field, ty) in &table.fields {
         let at = format!("{}.{}", cut(name), cut(field));
         if !is_name(field) {
-            problems.push(format!("'{at}' is not a name for a field"));
+            problems.push(format!("'{at}' is not a valid field name"));
         }
         if field == "id" {
-            problems.push(format!("'{at}': every row has an id already"));
+            problems.push(format!(
+                "'{at}': the id field is added automatically; remove it"
+            ));
         }
         if !seen.insert(field) {
             problems.push(format!("field '{at}' is declared twice"));
@@ -141,7 +160,9 @@ fn check_table(manifest: &Manifest, name: &str, table: &Table, problems: &mut Ve
     }
     if table.indexes.len() > limits::INDEXES {
         let (n, most) = (table.indexes.len(), limits::INDEXES);
-        problems.push(format!("table '{name}' has {n} indexes; at most {most}"));
+        problems.push(format!(
+            "table '{name}' has {n} indexes; the limit is {most}"
+        ));
     }
     for (index, declared) in &table.indexes {
         check_name("an index", index, problems);
@@ -171,12 +192,12 @@ fn check_index(
         match table.fields.iter().find(|(f, _)| f == field) {
             None if field == "id" => {
                 problems.push(format!(
-                    "{at}: the id is the last field of every index already"
+                    "{at}: id is implicitly the last field of every index; remove it"
                 ));
             }
             None => problems.push(format!("{at}: table {name} has no field '{field}'")),
             Some((_, ty)) if !indexable(ty) => problems.push(format!(
-                "{at}: '{field}' is a list, a record or any JSON, which have no order"
+                "{at}: '{field}' cannot be indexed, because lists, records and JSON are not sortable"
             )),
             Some(_) => {}
         }
@@ -200,13 +221,11 @@ fn check_derived(manifest: &Manifest, name: &str, derived: &Derived, problems: &
     }
     for (field, ty) in &derived.key {
         if field == "value" || !is_name(field) {
-            problems.push(format!(
-                "{at}: '{field}' is not a name for a field of its key"
-            ));
+            problems.push(format!("{at}: '{field}' is not a valid key field name"));
         }
         if matches!(ty, FieldType::Optional { .. }) || !indexable(ty) {
             problems.push(format!(
-                "{at}: field '{field}' of its key must be an id, a text, a number, a time, true or false, or one of some texts"
+                "{at}: key field '{field}' must be a required id, text, int, number, time, bool or oneOf"
             ));
         }
         check_type(manifest, &format!("{name}({field})"), ty, 0, problems);
@@ -226,7 +245,7 @@ fn check_derived(manifest: &Manifest, name: &str, derived: &Derived, problems: &
         ));
     }
     if let Some(index) = &derived.index {
-        check_name("index", index, problems);
+        check_name("an index", index, problems);
         if derived.materialize == Materialize::Demand {
             problems.push(format!(
                 "{at} has an index: materialize must be \"always\" or {{ each: table }}"
@@ -234,7 +253,7 @@ fn check_derived(manifest: &Manifest, name: &str, derived: &Derived, problems: &
         }
         if !indexable(&derived.value) {
             problems.push(format!(
-                "{at} has an index: its value is a list, a record or any JSON, which have no order"
+                "{at} cannot have an index, because lists, records and JSON are not sortable"
             ));
         }
     }
@@ -270,7 +289,7 @@ fn check_function(
         let fine = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if fault.is_empty() || fault.len() > NAME_CHARS || !fault.chars().all(fine) {
             problems.push(format!(
-                "fault '{fault}' of '{name}': lower-case letters, digits and '-', at most {NAME_CHARS}"
+                "fault '{fault}' of '{name}': use at most {NAME_CHARS} lower-case letters, digits and hyphens"
             ));
         }
     }
@@ -284,7 +303,9 @@ fn check_type(
     problems: &mut Vec<String>,
 ) {
     if depth > DEPTH {
-        problems.push(format!("{at}: types nest at most {DEPTH} deep"));
+        problems.push(format!(
+            "{at}: types can be nested at most {DEPTH} levels deep"
+        ));
         return;
     }
     let below = depth + 1;
@@ -298,10 +319,12 @@ fn check_type(
             min: Some(min),
             max: Some(max),
         } if min > max => {
-            problems.push(format!("{at}: t.int({min}, {max}) allows no number"));
+            problems.push(format!(
+                "{at}: t.int({min}, {max}) has a minimum above its maximum"
+            ));
         }
         FieldType::OneOf { values } if values.is_empty() => {
-            problems.push(format!("{at}: t.oneOf() needs at least one text"));
+            problems.push(format!("{at}: t.oneOf() requires at least one string"));
         }
         FieldType::Optional { inner } => check_type(manifest, at, inner, below, problems),
         FieldType::List { item, .. } => {

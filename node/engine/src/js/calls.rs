@@ -10,7 +10,7 @@ use flower_api::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{CallError, engine::Outcome, names};
+use super::{CallError, engine::Outcome, integers, names};
 use crate::{
     cursor::BAD_CURSOR,
     derived::DERIVED_ERROR,
@@ -59,7 +59,7 @@ pub(super) fn find<'a>(
     Err(CallError::Refused(Problem::new(
         404,
         code::UNKNOWN_FUNCTION,
-        "There is no such function",
+        "Unknown function",
         detail,
     )))
 }
@@ -73,7 +73,7 @@ pub(super) fn check_args(
 ) -> Result<(), CallError> {
     let bytes = args.len() as u64;
     if bytes > limits.args_bytes {
-        let what = format!("the arguments of {name}");
+        let what = format!("the argument object of {name}");
         return Err(problem::too_large(
             &what,
             bytes,
@@ -84,7 +84,7 @@ pub(super) fn check_args(
     let refused = |detail: String| CallError::Refused(problem::invalid_args(detail));
     let value = plain::arguments(args).map_err(|e| {
         refused(format!(
-            "the arguments of {name} cannot be read as JSON: {e}"
+            "could not parse the arguments of {name} as JSON: {e}"
         ))
     })?;
     if !value.is_object() {
@@ -93,18 +93,25 @@ pub(super) fn check_args(
         )));
     }
     if names::are_crowded(args, &value) {
-        let why = "names of fields in it are made to be slow";
+        let why = "too many field names have the same hash";
         return Err(refused(format!("the arguments of {name}: {why}")));
     }
-    let Some(declared) = &function.args else {
-        return Ok(());
-    };
     let mut errors = Errors::default();
-    types::check(declared, &value, "", &mut errors);
+    if let Some(declared) = &function.args {
+        types::check(declared, &value, "", &mut errors);
+    }
+    if errors.0.is_empty()
+        && let Some(integer) = integers::first_rounded(args)
+    {
+        errors.add(
+            "",
+            format!("JavaScript would round the integer {integer}; send it as a string"),
+        );
+    }
     if errors.0.is_empty() {
         return Ok(());
     }
-    let detail = format!("the arguments of {name} do not fit: {}", errors.text());
+    let detail = format!("invalid arguments for {name}: {}", errors.text());
     let mut problem = problem::invalid_args(detail);
     problem.errors = errors.0;
     Err(CallError::Refused(problem))
@@ -178,18 +185,21 @@ fn checked_result(
     if errors.0.is_empty() {
         return Ok(json);
     }
-    let why = format!("it returned what it does not declare: {}", errors.text());
+    let why = format!(
+        "the result does not match the declared type: {}",
+        errors.text()
+    );
     Err(broken(name, why))
 }
 
 fn fault(name: &str, function: &Function, json: &str, limits: &Limits) -> Failure {
     let json = &*record::whole(json);
     let Ok(thrown) = serde_json::from_str::<ThrownFault>(json) else {
-        return broken(name, "it threw a malformed fault");
+        return broken(name, "the function threw a malformed fault");
     };
     let Some(&status) = function.errors.get(&thrown.name) else {
         let fault: String = thrown.name.chars().take(64).collect();
-        let why = format!("it threw the fault '{fault}', which its errors do not declare");
+        let why = format!("the function threw the undeclared fault '{fault}'; add it to `errors`");
         return broken(name, why);
     };
     let bytes = json.len() as u64;
@@ -202,10 +212,10 @@ fn fault(name: &str, function: &Function, json: &str, limits: &Limits) -> Failur
     }
     // An export holds it three levels further in, and an import must read it.
     if plain::value(&format!("[[[{json}]]]")).is_err() {
-        return broken(name, "the data of its fault is nested too deeply");
+        return broken(name, "the fault's data is nested too deeply");
     }
     let detail = thrown.message.unwrap_or_else(|| thrown.name.clone());
-    let title = "The application refused the call";
+    let title = "The application rejected the call";
     let mut problem = Problem::new(status, &format!("fault:{}", thrown.name), title, detail);
     problem.data = thrown.data;
     CallError::Fault(problem).into()
@@ -237,7 +247,8 @@ fn derived_limit(thrown: &ThrownError) -> Option<CallError> {
 
 /// The function failed, and nothing was written. Why is for the log, not for the caller.
 pub(super) fn broken(name: &str, why: impl Into<String>) -> Failure {
-    let detail = format!("{name} failed; the node's log says why, under this request's id");
+    let detail =
+        format!("{name} failed; search the node's log for this request id to see the error");
     Failure {
         error: CallError::Refused(problem::internal(detail)),
         log: Some(why.into()),

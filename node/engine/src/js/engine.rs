@@ -11,14 +11,17 @@ use rquickjs::{
 };
 
 use super::{
-    BundleError, Stamp,
+    BundleError, Stamp, callee, collation,
     heap::{Blocks, Heap},
     host::{self, Slot},
     interrupt::Interrupt,
     meter::{Meter, Stop},
+    promises::Promises,
 };
 
 const PRELUDE: &str = include_str!("prelude.js");
+const LOCALE: &str = include_str!("locale.js");
+const JSON: &str = include_str!("json.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
 /// The module that an application imports.
@@ -81,6 +84,7 @@ impl Drop for Engine {
     /// of the host's own.
     fn drop(&mut self) {
         self.namespace.borrow_mut().take();
+        self.meter.promises.release();
         // SAFETY: neither is used after this, and each is dropped once.
         unsafe {
             ManuallyDrop::drop(&mut self.handles);
@@ -112,9 +116,10 @@ impl Engine {
         if !meter.arm() {
             let (needed, refusal) = (2 * meter.heap(), meter.refusal(Stop::Heap));
             return Err(BundleError::one(format!(
-                "the engine itself needs a limit of {needed} bytes: {refusal}"
+                "the JavaScript engine needs a heap limit of at least {needed} bytes: {refusal}"
             )));
         }
+        Promises::install(&runtime, meter);
         Ok(Self {
             namespace: RefCell::new(None),
             handles: ManuallyDrop::new(handles),
@@ -137,7 +142,9 @@ impl Engine {
         });
         if let Some(stop) = self.meter.stopped() {
             let refusal = self.meter.refusal(stop);
-            return Err(BundleError::one(format!("loading it: {refusal}")));
+            return Err(BundleError::one(format!(
+                "could not load the bundle: {refusal}"
+            )));
         }
         *self.namespace.borrow_mut() = Some(loaded.map_err(BundleError::one)?);
         Ok(())
@@ -223,15 +230,16 @@ impl Engine {
     ) -> Outcome {
         self.meter.stack.begin(&self.context);
         self.context.with(|ctx| {
-            let answer = (|| {
+            let (answer, unfinished) = self.meter.promises.track(&ctx, || {
                 let begin = self.handles.begin.clone().restore(&ctx)?;
                 let (low, high) = (stamp.seed as u32, (stamp.seed >> 32) as u32);
                 begin.call::<_, ()>((stamp.now_ms as f64, f64::from(low), f64::from(high)))?;
                 call(&ctx)
-            })();
-            match answer {
-                Ok(answer) => outcome(answer),
-                Err(error) => Outcome::Broken(why(&ctx, &error)),
+            });
+            match (answer.map(outcome), unfinished) {
+                (Ok(Outcome::Result(_) | Outcome::Fault(_)), Some(error)) => Outcome::Error(error),
+                (Ok(outcome), _) => outcome,
+                (Err(error), _) => Outcome::Broken(why(&ctx, &error)),
             }
         })
     }
@@ -244,7 +252,7 @@ impl Engine {
 
 fn outcome(answer: String) -> Outcome {
     let (Some(letter), json) = (answer.chars().next(), answer.get(1..).unwrap_or_default()) else {
-        return Outcome::Broken("it gave no answer".into());
+        return Outcome::Broken("the JavaScript runtime returned no result".into());
     };
     match letter {
         'r' => Outcome::Result(json.to_owned()),
@@ -259,6 +267,9 @@ fn prepare(
     meter: &Rc<Meter>,
     slot: &Slot,
 ) -> Result<(Handles, Rc<Interrupt>), Error> {
+    script(ctx, "locale.js", LOCALE)?.call::<_, ()>((collation::function(ctx)?,))?;
+    // Before the prelude, so that it captures the native `JSON.stringify`.
+    let encode = script(ctx, "json.js", JSON)?;
     let prelude: Function = script(ctx, "prelude.js", PRELUDE)?;
     let stamp: Object = prelude.call((
         host::charge(ctx, meter)?,
@@ -267,7 +278,7 @@ fn prepare(
     ))?;
     let runtime: Function = script(ctx, "runtime.js", RUNTIME)?;
     let begin: Function = stamp.get("begin")?;
-    let runtime: Object = runtime.call((host::functions(ctx, slot, meter)?, stamp))?;
+    let runtime: Object = runtime.call((host::functions(ctx, slot, meter)?, stamp, encode))?;
     let invoke: Function = runtime.get("invoke")?;
     let sdk = evaluate(ctx, SDK_NAME, SDK).map_err(|why| Exception::throw_message(ctx, &why))?;
     // A promise is resolved once: after that, the function that resolves it does nothing.
@@ -293,13 +304,13 @@ fn script<'js>(ctx: &Ctx<'js>, name: &str, source: &str) -> Result<Function<'js>
 
 /// Compiles and evaluates a module; answers its namespace, or why not, for people.
 fn evaluate<'js>(ctx: &Ctx<'js>, name: &str, source: &str) -> Result<Object<'js>, String> {
-    let explain = |error: Error| explained(why(ctx, &error));
+    let explain = |error: Error| explained(describe_error(ctx, &error, source));
     let module = Module::declare(ctx.clone(), name, source).map_err(explain)?;
     let (module, promise) = module.eval().map_err(explain)?;
     match promise.state() {
         PromiseState::Resolved => {}
         PromiseState::Pending => {
-            return Err("it awaits at its top level, which is not supported".into());
+            return Err("top-level await is not supported".into());
         }
         PromiseState::Rejected => {
             let reason = promise.result::<Value>();
@@ -317,23 +328,33 @@ fn explained(why: String) -> String {
     };
     let module = rest.split('\'').next().unwrap_or_default();
     format!(
-        "it imports '{module}'; a bundle is one module that imports only '{SDK_NAME}': \
-         npx esbuild app.js --bundle --format=esm --external:{SDK_NAME} --outfile=bundle.js"
+        "the bundle imports '{module}', but only '{SDK_NAME}' can be imported. Bundle other \
+             dependencies first: npx esbuild app.js --bundle --format=esm --external:{SDK_NAME} \
+             --outfile=bundle.js"
     )
 }
 
-/// What an error says, for people.
-fn why(ctx: &Ctx<'_>, error: &Error) -> String {
+/// Formats an error, taking the pending exception if there is one.
+pub(super) fn why(ctx: &Ctx<'_>, error: &Error) -> String {
+    describe_error(ctx, error, "")
+}
+
+/// Like [`why`], but uses the bundle's `source` to name the callee in "not a function".
+fn describe_error(ctx: &Ctx<'_>, error: &Error, source: &str) -> String {
     if !matches!(error, Error::Exception) {
         return error.to_string();
     }
     let thrown = ctx.catch();
     let Some(exception) = thrown.as_exception() else {
-        return format!("it threw {}", thrown.type_name());
+        return format!("a value of type {} was thrown", thrown.type_name());
     };
     let message = exception.message().unwrap_or_default();
     let kind: String = exception.as_object().get("name").unwrap_or_default();
     let stack = exception.stack().unwrap_or_default();
+    let message = match message.as_str() {
+        callee::NOT_A_FUNCTION => callee::message(source, callee::Site::of(&stack)),
+        _ => message,
+    };
     let place = stack
         .lines()
         .map(str::trim)

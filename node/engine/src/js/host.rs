@@ -2,11 +2,11 @@
 //! acts on the transaction of the call that runs. Only those that evaluate derived values call
 //! back into the script.
 
-use std::{cell::RefCell, rc::Rc};
+use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use rquickjs::{Ctx, Error, Exception, Function, Object};
 
-use super::{CallError, meter::Meter};
+use super::{CallError, callee, meter::Meter};
 use crate::{
     cursor::{BAD_CURSOR, Wanted},
     derived::{Ended, Step},
@@ -43,7 +43,7 @@ fn with<T>(
     let Some(running) = slot.as_mut() else {
         return Err(Exception::throw_type(
             ctx,
-            "the database is there only while a function runs",
+            "the database is only available while a function is running",
         ));
     };
     if running.failure.is_some() {
@@ -92,6 +92,17 @@ pub(super) fn functions<'js>(
     rows(ctx, slot, &host)?;
     ranges(ctx, slot, &host)?;
     derived(ctx, slot, meter, &host)?;
+    // Cached, because thousands of cells can fail at the same call site.
+    let messages = RefCell::new(BTreeMap::new());
+    acts!(host, ctx, slot, "notAFunction", |db, stack: String| {
+        let site = callee::Site::of(&stack);
+        let message = || callee::message(&db.deployment.source, site);
+        Ok(messages
+            .borrow_mut()
+            .entry(site)
+            .or_insert_with(message)
+            .clone())
+    });
     Ok(host)
 }
 
@@ -277,7 +288,8 @@ fn evaluate<'js>(
     cell: (String, String),
 ) -> Result<bool, Error> {
     meter.enter();
-    let answer: Result<String, Error> = meter.stack.afresh(ctx, || derive.call(cell));
+    let run = || meter.promises.track(ctx, || derive.call::<_, String>(cell));
+    let (answer, unfinished) = meter.stack.afresh(ctx, run);
     let outcome = if meter.forgive() {
         "g".to_owned()
     } else if let Some(stop) = meter.stopped() {
@@ -293,7 +305,10 @@ fn evaluate<'js>(
             "the call has already failed",
         ));
     } else {
-        answer.unwrap_or_default()
+        match (answer.unwrap_or_default(), unfinished) {
+            (answer, Some(error)) if answer.starts_with(['v', 'u']) => format!("e{error}"),
+            (answer, _) => answer,
+        }
     };
     if ctx.has_exception() {
         ctx.catch();

@@ -212,7 +212,7 @@ impl Isolate {
             transaction.set_root(root, true).map_err(unbuilt)?;
         }
         let (outcome, running) = self.run(transaction, deadline, |engine| engine.build(stamp));
-        let lost = || calls::broken("the build", "the page lost its transaction").error;
+        let lost = || calls::broken("the backfill", "the batch lost its transaction").error;
         let running = running.ok_or_else(lost)?;
         self.ended(&running)?;
         match outcome {
@@ -376,12 +376,13 @@ pub(super) fn inspect(
     source: &str,
     limits: &Limits,
     deadline: &Deadline,
+    origin: bundle::Origin,
 ) -> Result<Manifest, BundleError> {
     let (bytes, most) = (source.len() as u64, LARGEST_BUNDLE);
     if bytes > most {
         let setting = setting::BUNDLE;
         return Err(BundleError::one(format!(
-            "it has {bytes} bytes; at most {most}, whatever {setting} allows"
+            "the bundle has {bytes} bytes; the hard limit is {most}, regardless of {setting}"
         )));
     }
     let meter = Rc::new(Meter::new(limits));
@@ -389,7 +390,7 @@ pub(super) fn inspect(
     meter.begin(limits, deadline);
     let engine = Engine::new(&meter, &slot)?;
     engine.load(source)?;
-    let manifest = bundle::manifest(&engine.describe()?)?;
+    let manifest = bundle::manifest(&engine.describe()?, origin)?;
     // What an isolate will do, so that a bundle which loads here also serves.
     engine.serve(&manifest)?;
     tracing::debug!(heap = meter.heap(), gas = meter.gas(), "inspected a bundle");

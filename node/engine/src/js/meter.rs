@@ -3,7 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 
-use super::{CallError, stack::Stack};
+use super::{CallError, promises::Promises, stack::Stack};
 use crate::{
     limits::{Deadline, Limits, setting},
     problem,
@@ -45,6 +45,7 @@ pub(super) struct Meter {
     owed: Cell<u32>,
     deadline: RefCell<Deadline>,
     pub stack: Stack,
+    pub promises: Promises,
     /// Allocations left before one fails, and why; for tests.
     failing_in: Cell<Option<(u64, Stop)>>,
 }
@@ -62,6 +63,7 @@ impl Meter {
             owed: Cell::new(0),
             deadline: RefCell::default(),
             stack: Stack::new(limits.stack_bytes),
+            promises: Promises::default(),
             failing_in: Cell::new(None),
         }
     }
@@ -202,7 +204,7 @@ impl Meter {
         let limits = self.limits.borrow();
         let (what, limit, setting) = match why {
             Stop::Gas | Stop::Cell => (
-                "gas, as a loop without an end does",
+                "gas, possibly in an infinite loop",
                 limits.gas,
                 setting::GAS,
             ),

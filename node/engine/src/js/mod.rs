@@ -2,14 +2,18 @@
 //! view under limits. Holds no state of the application and has no clock.
 
 mod bundle;
+mod callee;
 mod calls;
+mod collation;
 mod engine;
 mod heap;
 mod host;
+mod integers;
 mod interrupt;
 mod isolate;
 mod meter;
 mod names;
+mod promises;
 mod stack;
 
 use flower_api::{manifest::Manifest, wire::Problem};
@@ -52,7 +56,7 @@ pub enum CallError {
 
 /// What is wrong with a bundle, a line each, for people.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the bundle is refused: {}", .problems.join("; "))]
+#[error("invalid bundle: {}", .problems.join("; "))]
 pub struct BundleError {
     /// The problems.
     pub problems: Vec<String>,
@@ -76,5 +80,18 @@ pub fn inspect(
     limits: &Limits,
     deadline: &Deadline,
 ) -> Result<Manifest, BundleError> {
-    isolate::inspect(source, limits, deadline)
+    isolate::inspect(source, limits, deadline, bundle::Origin::New)
+}
+
+/// Like [`inspect`], for a bundle that was deployed before, such as the one in an export. It
+/// tolerates the ignored arguments and options that earlier versions accepted.
+///
+/// # Errors
+/// If the bundle does not load or its declarations are invalid.
+pub fn inspect_stored(
+    source: &str,
+    limits: &Limits,
+    deadline: &Deadline,
+) -> Result<Manifest, BundleError> {
+    isolate::inspect(source, limits, deadline, bundle::Origin::Stored)
 }

@@ -61,7 +61,7 @@
   }
 
   function noCode() {
-    throw new EvalError("code from text is not run; bundle it instead");
+    throw new EvalError("code generation from strings is disabled; include the code in the bundle");
   }
   const kinds = [
     function () {}, async function () {}, function* () {}, async function* () {},
@@ -79,7 +79,7 @@
   // Set while a derived value's function runs.
   let pure = false;
   function note(what) {
-    if (pure) throw new TypeError(`a derived value has no ${what}`);
+    if (pure) throw new TypeError(`a derived value cannot use ${what}`);
     if (noted) return;
     noted = true;
     ambient();
@@ -112,7 +112,7 @@
 
   let clock = 0;
   function now() {
-    note("clock");
+    note("the clock");
     return clock;
   }
   const Real = Date;
@@ -171,16 +171,13 @@
     },
     toDateString() { return parts(this).day; },
     toTimeString() { return parts(this).time; },
-    toLocaleString() { return apply(utcText, this, []); },
-    toLocaleDateString() { return parts(this).day; },
-    toLocaleTimeString() { return parts(this).time; },
   };
   for (const name of ownKeys(texts)) hide(prototype, name, texts[name]);
 
   // --- arrays: builtins whose loops are not interrupted -----------------------------------
 
   function tooLong(n) {
-    throw new RangeError(`an array of ${n} elements is too long; at most ${LONGEST_ARRAY} here`);
+    throw new RangeError(`an array of ${n} elements is too long; the limit is ${LONGEST_ARRAY}`);
   }
   function lengthOf(list) {
     let n;
@@ -192,7 +189,7 @@
         ? undefined
         : getOwnPropertyDescriptor(Object(list), "length");
       if (own === undefined || typeof own.value !== "number") {
-        throw new TypeError("this method of arrays needs an array here");
+        throw new TypeError("this array method must be called on an array");
       }
       n = own.value;
     }
@@ -222,7 +219,7 @@
     for (const list of [this, ...args]) {
       if (isArray(list)) cost(lengthOf(list));
       else if (typeof list === "object" && list?.[Symbol.isConcatSpreadable]) {
-        throw new TypeError("concat spreads arrays only");
+        throw new TypeError("concat can only spread arrays");
       }
     }
     return apply(original, this, args);
@@ -329,7 +326,7 @@
   ]) {
     replace(RealSet.prototype, name, (original) => function (other) {
       // An array has `keys` too, which are its positions: it is refused, as by the language.
-      if (!(Number(other.size) >= 0)) throw new TypeError(`${name} needs a set or a map`);
+      if (!(Number(other.size) >= 0)) throw new TypeError(`${name} requires a Set or a Map`);
       const copy = construct(RealSet, []);
       fill(copy, { [Symbol.iterator]: () => other.keys() });
       cost(copy.size + 1);
@@ -340,7 +337,7 @@
   if (Iterators !== undefined) {
     replace(Iterators, "drop", () => function drop(limit) {
       const count = Number(limit);
-      if (!(count >= 0)) throw new RangeError("drop needs a number, at least 0");
+      if (!(count >= 0)) throw new RangeError("drop requires a non-negative number");
       const source = this;
       return (function* () {
         let left = floor(count);
@@ -362,7 +359,7 @@
 
   function textOf(value) {
     if (typeof value === "string") return value;
-    if (value === null || value === undefined) throw new TypeError(`${value} is not a text`);
+    if (value === null || value === undefined) throw new TypeError(`${value} is not a string`);
     return String(value);
   }
 
@@ -446,11 +443,11 @@
   for (const name of ["normalize", "localeCompare"]) {
     replace(Text, name, (original) => function (...args) {
       const text = textOf(this);
-      const other = name === "localeCompare" ? [String(args[0])] : args;
+      const other = name === "localeCompare" ? [String(args[0]), args[1], args[2]] : args;
       const n = max(text.length, name === "localeCompare" ? other[0].length : 0);
       // Sorting a run of combining marks takes quadratic time.
       if (n > LONGEST_NORMALIZED) {
-        throw new RangeError(`${name}: at most ${LONGEST_NORMALIZED} characters, not ${n}`);
+        throw new RangeError(`${name}: the string has ${n} characters; the limit is ${LONGEST_NORMALIZED}`);
       }
       cost(n * 4);
       return apply(original, text, other);
@@ -489,7 +486,7 @@
       let put;
       if (typeof by === "function") put = String(by(part, at, text));
       else if (dollar < 0) put = by;
-      else throw new RangeError("replacing in a text this long knows no $ patterns");
+      else throw new RangeError("$ patterns are not supported in a string this long; pass a function");
       out.push(cut(text, from, at), put);
       from = at + part.length;
     } while (all);
@@ -514,7 +511,7 @@
     const text = isPattern(pattern, Symbol.match) ? pattern.source : pattern;
     const n = text === undefined ? 0 : String(text).length;
     if (n > LONGEST_PATTERN) {
-      throw new RangeError(`a regular expression of ${n} characters; at most ${LONGEST_PATTERN}`);
+      throw new RangeError(`the regular expression has ${n} characters; the limit is ${LONGEST_PATTERN}`);
     }
     cost(n * 8);
   }
@@ -561,7 +558,7 @@
   });
   replace(JSON, "stringify", (original) => function (value, replacer, space) {
     if (isArray(replacer) && replacer.length > SMALL) {
-      throw new RangeError(`JSON.stringify: a list of at most ${SMALL} names`);
+      throw new RangeError(`JSON.stringify: the replacer array is limited to ${SMALL} names`);
     }
     return apply(original, JSON, [value, replacer, space]);
   });
@@ -599,7 +596,7 @@
     defineProperty(object, key, {
       get() { return value; },
       set(given) {
-        if (this === object) throw new TypeError(`${String(key)} is built in and cannot change`);
+        if (this === object) throw new TypeError(`${String(key)} is built in and cannot be modified`);
         defineProperty(this, key, {
           value: given, writable: true, enumerable: true, configurable: true,
         });

@@ -1,8 +1,8 @@
 // What a handler sees: the database, its ranges, and how a call is made. Evaluated once in
 // each context, after the prelude. `host` holds functions of the node that take and return
 // texts and numbers, and for derived values the function that runs them; `stamp` is the prelude's
-// clock and random numbers.
-(function (host, stamp) {
+// clock and random numbers; `encode` comes from json.js.
+(function (host, stamp, encode) {
   "use strict";
   const KIND = Symbol.for("flower.kind");
   const { parse, stringify } = JSON;
@@ -20,13 +20,67 @@
 
   const fromText = (text) => deepFreeze(parse(text));
 
+  // --- unsupported arguments, which would otherwise be ignored --------------------------------
+
+  const FILTER = "no arguments; filter with an index range, or with .all().filter(…)";
+
+  function noExtra(extra, method, takes) {
+    if (extra !== undefined) throw new TypeError(`${method}() takes ${takes}`);
+  }
+
+  // Whether `map`, `forEach` or the like supplied these arguments, as in `ids.map(db.orders.get)`.
+  function isCallback(item, key, items) {
+    return items instanceof Set || items instanceof Map || (items !== undefined && items?.[key] === item);
+  }
+
+  // Wraps a method that takes one argument. `Array.from` passes an index but no collection.
+  function unary(method, run) {
+    return (value, extra, items) => {
+      if (extra !== undefined && typeof extra !== "number" && !isCallback(value, extra, items)) {
+        noExtra(extra, method, "one argument");
+      }
+      return run(value, method);
+    };
+  }
+
+  function nullary(method, takes, run) {
+    return (extra, key, items) => {
+      if (extra !== undefined && !isCallback(extra, key, items)) noExtra(extra, method, takes);
+      return run();
+    };
+  }
+
+  // The arguments of the running handler, or the key of the running derived function.
+  let input;
+  const OTHER_PAGING = ["offset", "skip", "page", "pageSize", "perPage", "numItems"];
+
+  // `page(args)` and `page(previousPage)` carry unrelated fields. Those are allowed unless they
+  // ask for a kind of paging that does not exist here.
+  function checkPageOptions(options) {
+    if (typeof options !== "object" || options === null) {
+      throw new TypeError("page() takes an object: { cursor, size }");
+    }
+    for (const key of keysOf(options)) {
+      const value = options[key];
+      if (key === "cursor" || key === "size" || key === "rows" || value === undefined) continue;
+      if ((key === "limit" || key === "pageSize") && value === options.size) continue;
+      const paging = OTHER_PAGING.includes(key) || (key === "limit" && options.size === undefined) ||
+        (key === "after" && typeof value === "string" && !("cursor" in options));
+      if (paging || !Object.hasOwn(input, key)) {
+        throw new TypeError(`page({ cursor, size }): unknown option '${key}'`);
+      }
+    }
+  }
+
+  // --- ranges --------------------------------------------------------------------------------
+
   // JSON has neither undefined nor NaN: it would drop the one and turn the other into null.
   function bound(value, where) {
     if (value === undefined) {
-      throw new TypeError(`${where} is undefined; null stands for rows without the field`);
+      throw new TypeError(`${where} is undefined; use null to match rows without the field`);
     }
     if (typeof value === "number" && !(value - value === 0)) {
-      throw new TypeError(`${where} is ${value}; only finite numbers have a place in an index`);
+      throw new TypeError(`${where} is ${value}; range bounds must be finite`);
     }
     return value;
   }
@@ -34,7 +88,7 @@
   function whereText(where, name) {
     if (where === undefined) return "{}";
     if (typeof where !== "object" || where === null || isArray(where)) {
-      throw new TypeError(`${name}.range({ field: value or { gt, gte, lt, lte } })`);
+      throw new TypeError(`${name}.range() takes an object: { field: value or { gt, gte, lt, lte } }`);
     }
     for (const field of keysOf(where)) {
       const value = bound(where[field], `${name}.range: '${field}'`);
@@ -42,12 +96,12 @@
         for (const op of keysOf(value)) bound(value[op], `${name}.range: '${field}.${op}'`);
       }
     }
-    return stringify(where);
+    return encode(where, `${name}.range`);
   }
 
   function wholeNumber(n, what) {
     if (typeof n !== "number" || !(n >= 0) || n % 1 !== 0) {
-      throw new TypeError(`${what} must be a whole number, at least 0`);
+      throw new TypeError(`${what} must be a non-negative integer`);
     }
     return n;
   }
@@ -79,47 +133,61 @@
     #least(n) {
       return this.#limit < 0 || n < this.#limit ? n : this.#limit;
     }
-    desc() {
+    get length() {
+      throw new TypeError("a range has no length; call .count() or .all()");
+    }
+    toJSON() {
+      throw new TypeError("a range cannot be returned or stored; call .all(), .first() or .page()");
+    }
+    desc(extra) {
+      if (extra !== true) noExtra(extra, "desc", "no arguments; it reverses the order of the index");
       return new Range(
         this.#table, this.#index, this.#where, !this.#desc, this.#limit, this.#values,
       );
     }
-    take(n) {
+    take(n, extra) {
+      noExtra(extra, "take", "one argument");
       const least = this.#least(wholeNumber(n, "take(n)"));
       return new Range(this.#table, this.#index, this.#where, this.#desc, least, this.#values);
     }
-    first() {
+    first(extra) {
+      noExtra(extra, "first", FILTER);
       const cursor = this.#open(this.#least(1));
       const rows = parse(host.next(cursor, 1));
       host.close(cursor);
       return rows.length > 0 ? deepFreeze(rows[0]) : null;
     }
-    all() {
+    all(extra) {
+      noExtra(extra, "all", FILTER);
       const rows = [];
       for (const row of this) rows.push(row);
       return rows;
     }
-    count() {
+    count(extra) {
+      noExtra(extra, "count", FILTER);
       this.#fresh();
       return host.count(this.#table, this.#index, this.#where, this.#limit);
     }
-    sum(what) {
+    sum(what, extra) {
+      if (extra !== 0) noExtra(extra, "sum", "one argument");
       if (typeof what === "string") {
         this.#fresh();
         return host.sum(this.#table, this.#index, this.#where, this.#desc, this.#limit, what);
       }
-      if (typeof what !== "function") throw new TypeError("sum(field or function)");
+      if (typeof what !== "function") throw new TypeError("sum() takes a field name or a function");
       let total = 0;
       for (const row of this) total += what(row);
+      if (typeof total !== "number" || total !== total) {
+        throw new TypeError("sum(): the function must return a number for every row");
+      }
       return total;
     }
-    page(options = {}) {
-      const { cursor, size, limit } = options;
-      if (limit !== undefined && size === undefined) {
-        throw new TypeError("page({ cursor, size }): how many rows is its size, not a limit");
-      }
+    page(options = {}, extra) {
+      noExtra(extra, "page", "one argument: { cursor, size }");
+      checkPageOptions(options);
+      const { cursor, size } = options;
       if (cursor !== undefined && cursor !== null && typeof cursor !== "string") {
-        throw new TypeError("page({ cursor }): the cursor is the text of the page before");
+        throw new TypeError("page({ cursor }): the cursor must be the string returned with the previous page");
       }
       const n = this.#least(wholeNumber(size ?? 50, "page({ size })"));
       this.#fresh();
@@ -157,11 +225,26 @@
   }
 
   // Thrown through functions that will be run again later; the node ignores what they end with.
-  const given = freeze(new Error("this evaluation is given up and made again"));
+  const given = freeze(new Error("this evaluation was interrupted and will be retried"));
 
   function rethrown({ message, code, data }) {
     if (code === undefined) return new DerivedError(message);
     return makeFault(code, { data: deepFreeze(data), message });
+  }
+
+  // QuickJS does not say what was called, so the node looks it up in the source.
+  function messageOf(error) {
+    const message = String(error.message);
+    return message === "not a function" ? host.notAFunction(String(error.stack)) : message;
+  }
+
+  // Returns the error that replaces a fault whose data cannot be encoded.
+  function invalidFault({ code, data }) {
+    try {
+      encode(data, `invalid data in fault '${code}'`);
+    } catch (error) {
+      return { name: "TypeError", message: String(error.message) };
+    }
   }
 
   function failure(error) {
@@ -171,12 +254,13 @@
       }
       const { name, message, code, data } = error;
       if (error[KIND] === "fault") {
-        return `e${stringify({ name: String(name), message: String(message), code: String(code), data })}`;
+        const fault = { name: String(name), message: String(message), code: String(code), data };
+        return `e${stringify(invalidFault(error) ?? fault)}`;
       }
       if (error instanceof RangeError && message === "Maximum call stack size exceeded") return "s";
-      return `e${stringify({ name: String(name), message: String(message) })}`;
+      return `e${stringify({ name: String(name), message: messageOf(error) })}`;
     } catch {
-      return 'e{"name":"Error","message":"it threw something that cannot be shown"}';
+      return 'e{"name":"Error","message":"the thrown value cannot be displayed"}';
     }
   }
 
@@ -184,17 +268,15 @@
   // u undefined, e and an error's JSON, s for a stack too small. The node calls it from `cell`
   // and `dirty`, with as much stack as a call has.
   function derive(name, keyText) {
+    const outer = input;
     try {
-      const value = values.get(name).handler(databases.derived, fromText(keyText), get);
-      if (value === undefined) return "u";
-      if (typeof value === "object" && value !== null && typeof value.then === "function") {
-        throw new TypeError("it returned a promise; functions of derived values are synchronous");
-      }
-      const text = stringify(value);
-      if (text === undefined) throw new TypeError(`it returned a ${typeof value}`);
-      return `v${text}`;
+      input = fromText(keyText);
+      const value = values.get(name).handler(databases.derived, input, get);
+      return value === undefined ? "u" : `v${encode(value, "invalid result")}`;
     } catch (error) {
       return failure(error);
+    } finally {
+      input = outer;
     }
   }
 
@@ -227,85 +309,79 @@
 
   function keyText(name, key) {
     if (typeof key !== "object" || key === null || isArray(key)) {
-      throw new TypeError(`${name}: the key is an object of fields`);
+      throw new TypeError(`${name}: the key must be an object`);
     }
-    return stringify(key);
+    return encode(key, name);
   }
 
-  function get(derived, key) {
+  function get(derived, key, extra) {
+    noExtra(extra, "get", "two arguments");
     const name = derived?.name;
     if (values.get(name) !== derived || derived === undefined) {
-      throw new TypeError("get(derived, key): the first argument is what derived(…) answered");
+      throw new TypeError("get(derived, key): the first argument must be a value returned by derived(…)");
     }
     return read(name, keyText(name, key));
   }
 
+  function rangeMethod(name, index, overValues) {
+    const label = index === "" ? name : `${name}.${index}`;
+    const method = `${label}.range`;
+    return (where, extra, items) => {
+      if (extra !== undefined && !isCallback(where, extra, items)) {
+        noExtra(extra, method, "one argument; use .desc() and .take(n) for order and limit");
+      }
+      return new Range(name, index, whereText(where, label), false, -1, overValues);
+    };
+  }
+
   function valueReaders(name, index) {
-    const api = { get: (key) => read(name, keyText(name, key)) };
-    if (index !== "") {
-      api[index] = freeze({
-        range: (where) =>
-          new Range(name, index, whereText(where, `${name}.${index}`), false, -1, true),
-      });
-    }
+    const api = { get: unary(`${name}.get`, (key) => read(name, keyText(name, key))) };
+    if (index !== "") api[index] = freeze({ range: rangeMethod(name, index, true) });
     return freeze(api);
   }
 
   // --- tables --------------------------------------------------------------------------------
 
   function idText(id, name) {
-    if (typeof id !== "string") throw new TypeError(`${name}: an id is a text, not ${typeof id}`);
+    if (typeof id !== "string") throw new TypeError(`${name}: the id must be a string, not ${typeof id}`);
     return id;
   }
 
   function rowText(row, name) {
     if (typeof row !== "object" || row === null || isArray(row)) {
-      throw new TypeError(`${name}: a row is an object of fields`);
+      throw new TypeError(`${name}: the row must be an object`);
     }
-    for (const field of keysOf(row)) {
-      const value = row[field];
-      if (typeof value === "number" && !(value - value === 0)) {
-        throw new TypeError(`${name}: '${field}' is ${value}; only finite numbers can be stored`);
-      }
-    }
-    return stringify(row);
+    return encode(row, name);
   }
 
   function readers(name, indexes) {
     const api = {
-      get(id) {
-        const text = host.get(name, idText(id, `${name}.get`));
+      get: unary(`${name}.get`, (id, method) => {
+        const text = host.get(name, idText(id, method));
         return text === "" ? null : fromText(text);
-      },
-      range: (where) => new Range(name, "", whereText(where, name), false, -1, false),
-      all: () => new Range(name, "", "{}", false, -1, false).all(),
-      count: () => new Range(name, "", "{}", false, -1, false).count(),
+      }),
+      range: rangeMethod(name, "", false),
+      all: nullary(`${name}.all`, FILTER, () => api.range().all()),
+      count: nullary(`${name}.count`, FILTER, () => api.range().count()),
     };
-    for (const index of indexes) {
-      api[index] = freeze({
-        range: (where) =>
-          new Range(name, index, whereText(where, `${name}.${index}`), false, -1, false),
-      });
-    }
+    for (const index of indexes) api[index] = freeze({ range: rangeMethod(name, index, false) });
     return api;
   }
 
   function writers(name) {
     return {
-      insert(row) {
-        return host.insert(name, rowText(row, `${name}.insert`));
-      },
-      patch(id, changes) {
+      insert: unary(`${name}.insert`, (row, method) => host.insert(name, rowText(row, method))),
+      patch(id, changes, extra) {
+        noExtra(extra, "patch", "two arguments");
         const text = rowText(changes, `${name}.patch`);
         const removed = keysOf(changes).filter((key) => changes[key] === undefined);
         host.patch(name, idText(id, `${name}.patch`), text, stringify(removed));
       },
-      replace(id, row) {
+      replace(id, row, extra) {
+        noExtra(extra, "replace", "two arguments");
         host.replace(name, idText(id, `${name}.replace`), rowText(row, `${name}.replace`));
       },
-      delete(id) {
-        return host.delete(name, idText(id, `${name}.delete`));
-      },
+      delete: unary(`${name}.delete`, (id, method) => host.delete(name, idText(id, method))),
     };
   }
 
@@ -336,8 +412,8 @@
     for (const name of keysOf(derived)) db[name] = valueReaders(name, derived[name]);
     db.get = get;
     if (write) {
-      db.random = () => stamp.random();
-      db.uuid = () => stamp.uuid();
+      db.random = nullary("random", "no arguments", stamp.random);
+      db.uuid = nullary("uuid", "no arguments", stamp.uuid);
     }
     return freeze(db);
   }
@@ -346,7 +422,7 @@
     try {
       return letter + stringify(value);
     } catch {
-      return `${letter}{"name":"Error","message":"it threw something that cannot be shown"}`;
+      return `${letter}{"name":"Error","message":"the thrown value cannot be displayed"}`;
     }
   }
 
@@ -354,16 +430,19 @@
     try {
       if (typeof error === "object" && error !== null) {
         const { name, message, stack, code, data } = error;
-        if (error[KIND] === "fault") return problem("f", { name: code, message, data });
+        if (error[KIND] === "fault") {
+          const invalid = invalidFault(error);
+          return invalid ? problem("e", invalid) : problem("f", { name: code, message, data });
+        }
         return problem("e", {
           name: String(name),
-          message: String(message),
+          message: messageOf(error),
           stack: String(stack ?? ""),
         });
       }
       return problem("e", { name: "Error", message: `it threw ${String(error)}`, stack: "" });
     } catch {
-      return problem("e", { name: "Error", message: "it threw something odd", stack: "" });
+      return problem("e", { name: "Error", message: "the thrown value cannot be displayed", stack: "" });
     }
   }
 
@@ -390,19 +469,19 @@
   return freeze({
     // What the bundle declares, as the JSON of a manifest, and what is wrong with it.
     describe(namespace, sdk) {
-      const { tables, values, problems: known } = sdk.declared();
-      const problems = [...known];
+      const { tables, values, problems: ignored } = sdk.declared();
+      const problems = [];
       for (const { name, handler } of values) {
         const why = unfit(handler);
         if (why !== "") {
-          problems.push(`the function of derived value '${name}' is ${why}: it is a plain function`);
+          problems.push(`the function of derived value '${name}' is ${why}; it must be a plain synchronous function`);
         }
       }
       const found = functions(namespace).map(([name, { spec, handler }]) => {
         const why = unfit(handler);
         if (why !== "") {
           problems.push(
-            `the handler of '${name}' is ${why}: handlers are plain functions, since all data is local`,
+            `the handler of '${name}' is ${why}; it must be a plain synchronous function`,
           );
         }
         return [name, spec];
@@ -412,6 +491,7 @@
         derived: values.map(({ name, spec }) => [name, spec]),
         functions: found,
         problems,
+        ignored,
       });
     },
     // The texts of all functions, for whoever looks into a bundle.
@@ -452,16 +532,14 @@
     // Answers with a letter and JSON: r result, f fault, e error.
     invoke(kind, name, argsText) {
       try {
-        const result = handlers.get(name)(databases[kind], parse(argsText));
-        if (typeof result === "object" && result !== null && typeof result.then === "function") {
-          throw new TypeError("it returned a promise; handlers are synchronous");
-        }
-        const text = stringify(result === undefined ? null : result);
-        if (text === undefined) throw new TypeError(`it returned a ${typeof result}`);
+        input = parse(argsText);
+        const text = encode(handlers.get(name)(databases[kind], input), "invalid result");
         settle(true);
         return `r${text}`;
       } catch (error) {
         return thrown(error);
+      } finally {
+        input = undefined;
       }
     },
   });

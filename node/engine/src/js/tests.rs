@@ -5,8 +5,10 @@ mod derived;
 mod determinism;
 mod examples;
 mod hostile;
+mod locale;
 mod memory;
 mod refused;
+mod silent;
 
 use std::sync::Arc;
 
@@ -117,7 +119,7 @@ impl World {
         if let Some(thrown) = self.isolate.thrown() {
             assert_eq!(problem.code, "internal");
             assert!(
-                problem.detail.contains("the node's log says why"),
+                problem.detail.contains("search the node's log"),
                 "hidden from clients"
             );
             problem.detail = thrown.to_owned();

@@ -84,10 +84,9 @@ impl Verdict {
 /// The refusal of a caller whose time is up.
 pub(super) fn timed_out(begun: bool) -> Problem {
     let detail = if begun {
-        "the deadline passed while the call was under way; retry with the same key to learn \
-         its outcome"
+        "the call timed out while in progress; retry with the same key to learn its outcome"
     } else {
-        "the deadline passed before the call began; nothing happened"
+        "the call timed out before it started and was not applied"
     };
     let problem = Problem::new(504, code::TIMEOUT, "Timeout", detail);
     if begun {
@@ -111,7 +110,7 @@ pub(super) fn overloaded(waiting: usize) -> Problem {
         429,
         code::OVERLOADED,
         "Overloaded",
-        format!("{waiting} mutations wait already; retry in a moment"),
+        format!("{waiting} mutations are already queued; retry shortly"),
     )
     .retryable()
     .setting("FLOWER_LIMIT_QUEUE")

@@ -23,14 +23,14 @@ const BEFORE_PATTERN: [&str; 14] = [
 /// A word, a number's part, a string, a piece of a template, a regular expression, or one other
 /// character.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Token<'a> {
+pub(crate) struct Token<'a> {
     pub text: &'a str,
     /// Byte of the source at which it begins.
     pub at: usize,
 }
 
 /// The tokens of a source, without comments.
-pub(super) fn tokens(source: &str) -> Vec<Token<'_>> {
+pub(crate) fn tokens(source: &str) -> Vec<Token<'_>> {
     let mut out: Vec<Token> = Vec::new();
     // Braces open within each `${` that is open.
     let mut templates: Vec<usize> = Vec::new();
@@ -68,7 +68,7 @@ pub(super) fn tokens(source: &str) -> Vec<Token<'_>> {
     out
 }
 
-fn is_word(c: char) -> bool {
+pub(crate) fn is_word(c: char) -> bool {
     c.is_alphanumeric() || c == '_' || c == '$'
 }
 

@@ -154,3 +154,17 @@ fn a_trim_takes_the_oldest_first_and_at_most_its_limit() {
     let left: Vec<_> = view.entries().map(|(space, ..)| space).collect();
     assert_eq!(left, [Space::Meta]);
 }
+
+#[test]
+fn a_quoted_uuid_expires_and_is_stored_with_its_quotes() {
+    let (mut view, now) = (MemoryView::default(), 1_700_000_000_000);
+    let bare = timed(now, 0);
+    let quoted = key(&format!("\"{bare}\""));
+    assert_eq!(
+        judged(&view, &quoted, "{}", now + 2 * RETENTION),
+        "410 key-expired"
+    );
+    write(&mut view, &quoted, "{}", now, keep("1"));
+    assert_eq!(judged(&view, &quoted, "{}", now), "replay");
+    assert_eq!(judged(&view, &bare, "{}", now), "new");
+}

@@ -98,8 +98,8 @@ fn records_name_what_is_missing_unknown_and_wrong() {
     assert!(found(&ty, json!({"a/b": true, "list": []})).is_empty());
     let wrong = json!({"list": [{"n": 1}, {"n": "x"}], "other~": 1});
     assert_eq!(found(&ty, wrong), ["/a~1b", "/list/1/n", "/other~0"]);
-    assert!(text(&ty, json!([])).contains("must be an object, not a list"));
-    assert!(text(&ty, json!({"a/b": true, "list": [], "x": 1})).contains("known are a/b"));
+    assert!(text(&ty, json!([])).contains("must be an object, not an array"));
+    assert!(text(&ty, json!({"a/b": true, "list": [], "x": 1})).contains("expected one of a/b"));
 }
 
 #[test]

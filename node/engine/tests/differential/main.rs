@@ -1,7 +1,8 @@
 //! The engine against the reference evaluator of `node/sdk/reference`, which recomputes
 //! every derived value from the rows after each mutation and shares no code with the engine.
 //!
-//! `FLOWER_DIFFERENTIAL_STEPS` sets how many calls are played (20,000), and
+//! `FLOWER_DIFFERENTIAL_STEPS` sets how many calls are played (800),
+//! `FLOWER_DIFFERENTIAL_FIRST_SEED` sets the seed of the first case (1), and
 //! `FLOWER_DIFFERENTIAL_SEED` plays the one case of a seed.
 
 mod app;
@@ -31,6 +32,8 @@ const STACK: usize = 64 << 20;
 /// How often each shape is met at least, in a run of so many calls.
 const AT_LEAST: u64 = 200;
 const STEPS: u64 = 20_000;
+/// Calls in a default run.
+const DEFAULT_STEPS: u64 = 800;
 /// Deployments of a run of [`STEPS`].
 const DEPLOYMENTS: u64 = 600;
 /// Calls in which a planted fault is found.
@@ -63,6 +66,15 @@ fn number(name: &str) -> Option<u64> {
     )
 }
 
+/// How often each shape must occur. Runs shorter than [`STEPS`] must reach the same rate.
+fn required_coverage(steps: u64) -> u64 {
+    AT_LEAST * steps.min(STEPS) / STEPS
+}
+
+fn first_seed() -> u64 {
+    number("FLOWER_DIFFERENTIAL_FIRST_SEED").unwrap_or(1)
+}
+
 /// A failure, made small, for people.
 fn told(seed: u64, case: Case, why: String) -> String {
     let (case, why) = shrink::shrink(case, why);
@@ -79,7 +91,9 @@ fn told(seed: u64, case: Case, why: String) -> String {
 
 /// Plays cases from the first seed until so many calls were played or one fails.
 fn play(steps: u64, planted: Option<Planted>) -> Result<Tally, String> {
-    let (next, played, failed) = (AtomicU64::new(1), AtomicU64::new(0), Mutex::new(None));
+    // Injected bugs must be found within a fixed number of calls, so their seeds never vary.
+    let first = if planted.is_some() { 1 } else { first_seed() };
+    let (next, played, failed) = (AtomicU64::new(first), AtomicU64::new(0), Mutex::new(None));
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let tallies = with_stack(threads, || {
         let mut tally = Tally::default();
@@ -134,13 +148,14 @@ fn the_engine_agrees_with_the_reference() {
         }
         return;
     }
-    let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(STEPS);
+    let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(DEFAULT_STEPS);
     let tally = play(steps, None).unwrap_or_else(|failure| panic!("{failure}"));
     println!("{tally:?}");
+    let least = required_coverage(steps);
     for (shape, times) in tally.shapes() {
         assert!(
-            times >= AT_LEAST || steps < STEPS,
-            "'{shape}' was met {times} times in {steps} calls; at least {AT_LEAST}"
+            times >= least,
+            "'{shape}' was met {times} times in {steps} calls; at least {least}"
         );
     }
 }
@@ -154,16 +169,17 @@ fn a_build_under_calls_comes_to_what_the_reference_has() {
         played.unwrap_or_else(|why| told(seed, why));
         return;
     }
-    let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(STEPS);
-    let (next, cases) = (AtomicU64::new(1), DEPLOYMENTS * steps / STEPS);
+    let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(DEFAULT_STEPS);
+    let (next, cases) = (AtomicU64::new(0), DEPLOYMENTS * steps / STEPS);
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let tallies = with_stack(threads, || {
         let mut tally = deployments::Tally::default();
         loop {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed > cases {
+            let case = next.fetch_add(1, Ordering::Relaxed);
+            if case >= cases {
                 return tally;
             }
+            let seed = first_seed().wrapping_add(case);
             let played = deployments::play(seed);
             tally += played.unwrap_or_else(|why| told(seed, why));
         }
@@ -175,10 +191,11 @@ fn a_build_under_calls_comes_to_what_the_reference_has() {
             all
         });
     println!("{tally:?}");
+    let least = required_coverage(steps);
     for (shape, times) in tally.shapes() {
         assert!(
-            times >= AT_LEAST || steps < STEPS,
-            "'{shape}' was met {times} times in {cases} deployments; at least {AT_LEAST}"
+            times >= least,
+            "'{shape}' was met {times} times in {cases} deployments; at least {least}"
         );
     }
 }

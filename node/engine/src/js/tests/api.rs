@@ -124,10 +124,10 @@ fn mistakes_are_told() {
     let mut world = filled();
     for (code, expected) in [
         ("undef", "'owner' is undefined"),
-        ("gap", "values for the first fields of owner, age, id"),
-        ("unknown", "'name' is not a field here"),
-        ("badop", "does not know 'above'"),
-        ("badtype", "'owner' must be a text"),
+        ("gap", "a prefix of the fields owner, age, id"),
+        ("unknown", "unknown range field 'name'"),
+        ("badop", "unknown operator 'above'"),
+        ("badtype", "'owner' must be a string"),
         ("frozen", "TypeError"),
         ("write", "a query cannot write"),
     ] {

@@ -49,7 +49,7 @@ fn dates_know_no_local_zone() {
             "Invalid Date",
             12,
             "2024-02-29T10:30:00.000Z",
-            "12:30:00 GMT+0000 (UTC)",
+            "12:30:00 PM",
             2,
             13,
             true,
@@ -280,10 +280,10 @@ fn promises_are_refused_and_their_jobs_never_run() {
     let mut world = function("return Promise.resolve(1)");
     assert!(world.fails("f", json!({})).detail.contains("synchronous"));
     let mut world = function("Promise.resolve().then(() => tx.now); return 1");
-    assert_eq!(world.f(), 1);
+    assert!(world.fails("f", json!({})).detail.contains("pending"));
     assert!(world.isolate.must_recycle(), "a job waits");
     let mut world = function("import('x').catch(() => 0); return 2");
-    assert_eq!(world.f(), 2);
+    assert!(world.fails("f", json!({})).detail.contains("pending"));
 }
 
 /// Libraries put work off while they load. It is done then, and no call is taken for its author.
@@ -316,7 +316,7 @@ fn nothing_is_declared_by_a_handler() {
         export const f = mutation({}, () => { table('late', {}); });";
     let error = world(source).fails("f", json!({}));
     assert!(
-        error.detail.contains("while the module loads"),
+        error.detail.contains("at the top level"),
         "{}",
         error.detail
     );
@@ -335,7 +335,7 @@ fn values_without_a_json_form_are_told() {
         function("return 1n")
             .fails("f", json!({}))
             .detail
-            .contains("BigInt")
+            .contains("a bigint")
     );
     assert!(
         function("const a = []; a[0] = a; return a")
@@ -354,7 +354,7 @@ fn values_without_a_json_form_are_told() {
         function(odd)
             .fails("f", json!({}))
             .detail
-            .contains("something odd")
+            .contains("cannot be displayed")
     );
     let at = function("\n\nnull.x").fails("f", json!({}));
     assert!(at.detail.contains("app.js:4"), "{}", at.detail);

@@ -32,7 +32,7 @@ const BUNDLES: &[(&str, &str)] = &[
     ("throw new Error('at load');", "at load"),
     (
         "await Promise.resolve(); export const q = query({}, () => 1);",
-        "awaits",
+        "top-level await",
     ),
     (
         "for (;;) {} export const q = query({}, () => 1);",
@@ -51,11 +51,11 @@ const BUNDLES: &[(&str, &str)] = &[
     (
         "table('a', { n: t.int() }, { indexes: { byN: { on: ['n'], unique: true } } });
          export const q = query({}, () => 1);",
-        "there are no unique indexes",
+        "unique indexes are not supported",
     ),
     (
         "export const q = query({ arg: {} }, () => 1);",
-        "does not know 'arg'",
+        "unknown option 'arg'",
     ),
     (
         "export const q = query({ args: { x: 1 } }, () => 1);",
@@ -79,15 +79,15 @@ const BUNDLES: &[(&str, &str)] = &[
     ),
     (
         "export const q = query({ args: { x: t.int(3, 1) } }, () => 1);",
-        "allows no number",
+        "minimum above its maximum",
     ),
     (
         "export const q = query({ args: { x: t.int('a') } }, () => 1);",
-        "args.x: t.int(\"a\") is not allowed: least and greatest value are whole numbers",
+        "args.x: t.int(\"a\") is not allowed: the bounds must be integers",
     ),
     (
         "table('rows', { note: t.text(-1) });",
-        "table rows.note: t.text(-1) is not allowed: the greatest number of characters is a whole",
+        "table rows.note: t.text(-1) is not allowed: the maximum length must be a non-negative",
     ),
     (
         "table('rows', { note: t.text(1.5).optional() });",
@@ -95,11 +95,11 @@ const BUNDLES: &[(&str, &str)] = &[
     ),
     (
         "table('rows', { kind: t.oneOf({}) });",
-        "table rows.kind: t.oneOf({}) is not allowed: it takes at least one text",
+        "table rows.kind: t.oneOf({}) is not allowed: pass one or more strings",
     ),
     (
         "table('rows', { tags: t.list(t.text(), -1) });",
-        "table rows.tags: t.list(…, -1) is not allowed: the greatest number of items",
+        "table rows.tags: t.list(…, -1) is not allowed: the maximum length",
     ),
     (
         "table('rows', { deep: t.record({ in: t.list(t.text(-2)) }) });",
@@ -107,23 +107,23 @@ const BUNDLES: &[(&str, &str)] = &[
     ),
     (
         "table('a', { x: t.int() }, { indexes: { 'i i': ['x'] } });",
-        "is not a name for an index",
+        "is not a valid name for an index",
     ),
     (
         "table('a', { x: t.int() }, { indexes: { all: ['x'] } });",
         "an index cannot be called 'all'",
     ),
-    ("table('a b', {}); ", "not a name for a table"),
-    ("table('now', {}); ", "db has that name"),
+    ("table('a b', {}); ", "not a valid name for a table"),
+    ("table('now', {}); ", "the name is reserved"),
     ("table('a', {}); table('a', {});", "declared twice"),
-    ("table('a', { id: t.int() });", "has an id already"),
+    ("table('a', { id: t.int() });", "added automatically"),
     (
         "table('a', { x: t.int() }, { index: {} });",
-        "does not know 'index'",
+        "unknown option 'index'",
     ),
     (
         "table('a', { x: t.int() }, { indexes: { all: ['x'] } });",
-        "db has that name",
+        "the name is reserved",
     ),
     (
         "table('a', { x: t.int() }, { indexes: { i: ['y'] } });",
@@ -131,7 +131,7 @@ const BUNDLES: &[(&str, &str)] = &[
     ),
     (
         "table('a', { x: t.json() }, { indexes: { i: ['x'] } });",
-        "have no order",
+        "are not sortable",
     ),
     (
         "table('a', { x: t.int() }, { indexes: { i: ['x', 'x'] } });",
@@ -143,9 +143,9 @@ const BUNDLES: &[(&str, &str)] = &[
     ),
     (
         "table('a', { x: t.int() }, { indexes: { i: 'x' } });",
-        "list of field names",
+        "array of field names",
     ),
-    ("table('a', { x: t.oneOf() });", "at least one text"),
+    ("table('a', { x: t.oneOf() });", "one or more strings"),
 ];
 
 #[test]
@@ -165,7 +165,7 @@ fn bundles_are_refused_with_the_reason() {
     }
     let long = format!("table('{}', {{}}); {fine}", "n".repeat(5_000));
     let why = why_not(&with_sdk(&long));
-    assert!(why.contains("n…' is not a name for a table"), "{why}");
+    assert!(why.contains("n…' is not a valid name for a table"), "{why}");
     assert!(why.len() < 300, "{why}");
     let large = " ".repeat(2 * flower_api::limits::BUNDLE_BYTES as usize + 1);
     assert!(why_not(&large).contains("FLOWER_LIMIT_BUNDLE"));
@@ -208,7 +208,7 @@ fn arguments_are_checked_with_pointers() {
     let pointers: Vec<_> = bad.errors.iter().map(|e| e.pointer.as_str()).collect();
     assert_eq!(pointers, ["/n", "/list/1", "/x"]);
     let half = world.fails("put", json!({"n": 1.5}));
-    assert_eq!(half.errors[0].detail, "must be a whole number from 0 to 9");
+    assert_eq!(half.errors[0].detail, "must be an integer from 0 to 9");
     for text in [
         "",
         "[]",
@@ -301,7 +301,7 @@ fn half_a_character_is_refused_and_its_field_named() {
     for (at, field) in [(1, "name"), (2, "more")] {
         let text = told[at].as_str().unwrap();
         let expected = format!(
-            "a row of rows cannot be stored: its field '{field}' holds half of a character"
+            "a row of rows cannot be stored: field '{field}' contains an unpaired surrogate"
         );
         assert!(text.starts_with(&expected), "{text}");
     }
@@ -341,7 +341,7 @@ fn results_and_rows_that_do_not_fit_are_the_applications_fault() {
     let error = world.query_fails("wrong", json!({}));
     assert_eq!((error.status, error.code.as_str()), (500, "internal"));
     assert!(
-        error.detail.contains("/x: must be a whole number"),
+        error.detail.contains("/x: must be an integer"),
         "{}",
         error.detail
     );
@@ -349,9 +349,9 @@ fn results_and_rows_that_do_not_fit_are_the_applications_fault() {
         (json!({"n": 10}), "/n: must be at most 9"),
         (json!({}), "/n: is missing"),
         (json!({"n": 1, "s": "long"}), "at most 3 characters"),
-        (json!({"n": 1, "more": 1}), "/more: is not known"),
+        (json!({"n": 1, "more": 1}), "/more: unknown field"),
         (json!({"n": 1, "id": "x"}), "ids are generated"),
-        (json!([1]), "a row is an object"),
+        (json!([1]), "the row must be an object"),
     ] {
         let error = world.fails("store", json!({ "row": row }));
         assert_eq!(error.code, "internal");

@@ -269,7 +269,7 @@ fn a_derived_value_that_reads_an_index_of_values_is_told_so() {
     let PageEnd::Failed(why) = world.build(1_000) else {
         panic!("it failed")
     };
-    let told = "the index of a derived value has no place inside a derived value";
+    let told = "a derived value cannot read the index of a derived value";
     assert!(why.contains(told), "{why}");
 }
 

@@ -35,34 +35,34 @@ const KEY: &str = "d({\"owner\":\"ann\"})";
 const MISTAKES: [(&str, &str); 25] = [
     (
         "return db.pets.count()",
-        "pets.range: inside a derived value: name an index",
+        "pets.range: a derived value cannot scan a whole table",
     ),
     (
         "return db.pets.all().length",
-        "pets.range: inside a derived value: name an index",
+        "pets.range: a derived value cannot scan a whole table",
     ),
     (
         "return db.pets.range().count()",
-        "inside a derived value: name an index",
+        "a derived value cannot scan a whole table",
     ),
     (
         "return leaked.pets.count()",
-        "inside a derived value: name an index",
+        "a derived value cannot scan a whole table",
     ),
-    ("return db.now", "a derived value has no clock"),
-    ("return leaked.now", "a derived value has no clock"),
-    ("return Date.now()", "a derived value has no clock"),
+    ("return db.now", "a derived value cannot use the clock"),
+    ("return leaked.now", "a derived value cannot use the clock"),
+    ("return Date.now()", "a derived value cannot use the clock"),
     (
         "return new Date().getTime()",
-        "a derived value has no clock",
+        "a derived value cannot use the clock",
     ),
     (
         "return Math.random()",
-        "a derived value has no random numbers",
+        "a derived value cannot use random numbers",
     ),
     (
         "return leaked.uuid()",
-        "a derived value has no random numbers",
+        "a derived value cannot use random numbers",
     ),
     ("db.pets.insert({})", "a derived value cannot write"),
     (
@@ -72,20 +72,20 @@ const MISTAKES: [(&str, &str); 25] = [
     ("return db.d.nope.range()", "undefined"),
     (
         "return 'text'",
-        "d: it returned what it does not declare: must be a whole number, not a text",
+        "d: the result does not match the declared type: must be an integer, not a string",
     ),
     (
         "return 1.5",
-        "d: it returned what it does not declare: must be a whole number",
+        "d: the result does not match the declared type: must be an integer",
     ),
-    ("return () => 1", "it returned a function"),
-    ("return 1n", "BigInt"),
-    ("return Promise.resolve(1)", "it returned a promise"),
+    ("return () => 1", "the value is a function"),
+    ("return 1n", "a bigint"),
+    ("return Promise.resolve(1)", "the value is a promise"),
     ("throw null", "it threw null"),
-    ("throw { get message() { throw 1 } }", "cannot be shown"),
+    ("throw { get message() { throw 1 } }", "cannot be displayed"),
     (
         "for (;;);",
-        "it used up its gas (limit 2000, a tenth of FLOWER_LIMIT_GAS)",
+        "ran out of gas (limit 2000, a tenth of FLOWER_LIMIT_GAS)",
     ),
     (
         "try { for (;;); } catch { return 1 } finally { return 2 }",
@@ -97,7 +97,7 @@ const MISTAKES: [(&str, &str); 25] = [
     ),
     (
         "const f = () => f() + 1; return f()",
-        "it used up its stack (limit 262144 bytes, which no setting changes)",
+        "stack overflow (fixed limit of 262144 bytes)",
     ),
     (
         "return 'x'.repeat(300000)",
@@ -275,27 +275,27 @@ fn keys_are_checked_where_they_are_read() {
     for (key, expected) in [
         (
             json!({}),
-            "the key does not fit: /owner: is missing; it is a text",
+            "invalid key: /owner: is missing; expected a string",
         ),
         (
             json!({"owner": 1}),
-            "the key does not fit: /owner: must be a text, not a number",
+            "invalid key: /owner: must be a string, not a number",
         ),
         (
             json!({"owner": "x", "y": 1}),
-            "the key does not fit: /y: is not known; known are owner",
+            "invalid key: /y: unknown field; expected one of owner",
         ),
-        (json!("x"), "the key is an object of fields"),
+        (json!("x"), "the key must be an object"),
         (
             json!({"owner": "x".repeat(5000)}),
-            "the key does not fit: it has 5005 bytes; at most 4096",
+            "invalid key: it has 5005 bytes; the limit is 4096",
         ),
     ] {
         let told = world.query("wrong", json!({ "key": key }));
         assert_eq!(told, format!("TypeError: d: {expected}"));
     }
     let error = world.query_fails("odd", json!({}));
-    let expected = "the first argument is what derived(…) answered";
+    let expected = "the first argument must be a value returned by derived(…)";
     assert!(error.detail.contains(expected), "{}", error.detail);
 }
 
@@ -339,16 +339,13 @@ fn declarations_are_checked() {
         ("'x', {}, t.int(), f", "must have a key of 1 to 8 fields"),
         (
             "'x', { value: t.int() }, t.int(), f",
-            "'value' is not a name for a field of its key",
+            "'value' is not a valid key field name",
         ),
         (
             "'x', { a: t.int().optional() }, t.int(), f",
-            "field 'a' of its key must be",
+            "key field 'a' must be",
         ),
-        (
-            "'x', { a: t.json() }, t.int(), f",
-            "field 'a' of its key must be",
-        ),
+        ("'x', { a: t.json() }, t.int(), f", "key field 'a' must be"),
         (
             "'x', { a: t.id('nope') }, t.int(), f",
             "names a table that is not declared",
@@ -363,19 +360,19 @@ fn declarations_are_checked() {
         ),
         (
             "'x', { a: t.int() }, t.json(), f, { index: 'i', materialize: 'always' }",
-            "which have no order",
+            "are not sortable",
         ),
         (
             "'x', { a: t.int() }, t.int(), f, { indexes: 'i' }",
-            "does not know 'indexes'",
+            "unknown option 'indexes'",
         ),
         (
             "'x', { a: t.int() }, t.int(), f, { onError: 'ignore' }",
-            "onError is",
+            "onError must be",
         ),
         (
             "'x', { a: t.int() }, t.int(), f, { materialize: 'sometimes' }",
-            "materialize is",
+            "materialize must be",
         ),
         ("'x', { a: t.int() }, t.int(), async () => 1", "is async"),
         (

@@ -98,7 +98,7 @@ fn run(world: &mut World, fresh: &mut World, acts: &[Act], reached: &mut Reached
         if let Err(error) = world.mutate_raw(name, &args.to_string()) {
             let told = error.to_string();
             let thrown = world.isolate.thrown().is_some();
-            assert!(thrown || told.contains("circle"), "{told}");
+            assert!(thrown || told.contains("cycle"), "{told}");
             assert!(before.entries().eq(world.view.entries()));
             reached.refused += 1;
         }
@@ -109,7 +109,7 @@ fn run(world: &mut World, fresh: &mut World, acts: &[Act], reached: &mut Reached
         // A circle is told from where one looks.
         for (name, value) in &kept {
             let other = &made[name];
-            let circle = value.contains("circle") && other.contains("circle");
+            let circle = value.contains("cycle") && other.contains("cycle");
             assert!(circle || value == other, "{name}: {value} against {other}");
         }
     }

@@ -130,3 +130,25 @@ fn a_cell_over_more_than_a_step_evaluates_is_imported_by_several() {
     assert_eq!(copy.cells_of(of), world.cells_of(of));
     assert_eq!(copy.count(Space::Readers), world.count(Space::Readers));
 }
+
+/// Earlier versions stored NaN as null, so their exports can contain such rows.
+#[test]
+fn an_import_stores_an_error_that_a_mutation_would_reject() {
+    let source = |value: &str| {
+        format!(
+            "import {{ derived, mutation, query, t, table }} from '@flower/sdk';
+             const a = table('a', {{}});
+             derived('mean', {{ a: t.id(a) }}, t.json(), () => {value},
+               {{ materialize: {{ each: a }}, onError: 'reject' }});
+             export const add = mutation((tx) => tx.a.insert({{}}));
+             export const read = query((db, key) => db.mean.get(key));"
+        )
+    };
+    let mut world = World::deployed(&source("null"));
+    let id = world.mutate("add", json!({}));
+    let mut copy = World::deployed(&source("NaN"));
+    copy.import(world.export());
+    assert_eq!(copy.stored(), world.stored());
+    let detail = copy.query_fails("read", json!({ "a": id })).detail;
+    assert!(detail.contains("is NaN"), "{detail}");
+}

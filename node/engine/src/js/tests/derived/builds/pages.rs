@@ -59,7 +59,10 @@ fn a_value_is_built_that_only_its_changes_fit_a_call() {
         Err(PageError::Budget(problem)) => {
             let setting = "FLOWER_LIMIT_BUILD_ROWS_READ";
             assert_eq!(problem.setting.as_deref(), Some(setting));
-            assert!(problem.detail.contains("the build used up"), "{problem:?}");
+            assert!(
+                problem.detail.contains("the backfill exceeded"),
+                "{problem:?}"
+            );
         }
         other => panic!("{other:?}"),
     }
@@ -134,7 +137,7 @@ fn a_circle_of_more_cells_than_a_page_ends_the_build() {
             assert!(pages < 300, "it comes to an end");
         };
         match end {
-            PageEnd::Failed(why) => assert!(why.contains("circle"), "{why}"),
+            PageEnd::Failed(why) => assert!(why.contains("cycle"), "{why}"),
             other => panic!("{other:?}"),
         }
     }
@@ -162,7 +165,7 @@ fn a_circle_behind_more_cells_than_several_pages_make_ends_the_build() {
         match world.page(200) {
             PageEnd::Going => assert!(pages < 30, "it comes to an end"),
             PageEnd::Failed(why) => {
-                assert!(why.contains("circle"), "{why}");
+                assert!(why.contains("cycle"), "{why}");
                 assert!(pages > 3, "{pages}");
                 break;
             }

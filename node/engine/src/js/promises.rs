@@ -1,0 +1,74 @@
+//! Detects asynchronous work that a function leaves unfinished.
+//!
+//! Promise jobs never run during a call, so the code after an `await` would be skipped and an
+//! exception in an `async` helper would be lost. Both leave a promise unfulfilled, as does every
+//! `then`. Counting those promises costs nothing for code that creates none.
+
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+};
+
+use rquickjs::{Ctx, Persistent, Runtime, Value, promise::PromiseHookType};
+
+use super::{engine::why, meter::Meter};
+
+/// The promises of the running handler or derived function.
+#[derive(Debug, Default)]
+pub(super) struct Promises {
+    /// Promises created minus promises fulfilled.
+    unfulfilled: Cell<i64>,
+    /// The reason of the first rejection.
+    rejection: RefCell<Option<Persistent<Value<'static>>>>,
+}
+
+impl Promises {
+    /// Makes the runtime report its promises to `meter.promises`.
+    pub fn install(runtime: &Runtime, meter: &Rc<Meter>) {
+        let counted = Rc::clone(meter);
+        runtime.set_promise_hook(Some(Box::new(move |_, event, _, _| {
+            let count = &counted.promises.unfulfilled;
+            match event {
+                PromiseHookType::Init => count.set(count.get() + 1),
+                PromiseHookType::Resolve => count.set(count.get() - 1),
+                _ => {}
+            }
+        })));
+        let tracked = Rc::clone(meter);
+        runtime.set_host_promise_rejection_tracker(Some(Box::new(move |ctx, _, reason, _| {
+            let mut first = tracked.promises.rejection.borrow_mut();
+            first.get_or_insert_with(|| Persistent::save(&ctx, reason));
+        })));
+    }
+
+    /// Runs a function. If it leaves asynchronous work behind, also returns the JSON of the error
+    /// to report. Calls may nest: a derived function's promises are not charged to its reader.
+    pub fn track<T>(&self, ctx: &Ctx<'_>, run: impl FnOnce() -> T) -> (T, Option<String>) {
+        let outer = (self.unfulfilled.take(), self.rejection.take());
+        let result = run();
+        let unfulfilled = self.unfulfilled.replace(outer.0);
+        let rejection = self.rejection.replace(outer.1);
+        // A pending exception means that the script was interrupted, which takes precedence.
+        if (unfulfilled == 0 && rejection.is_none()) || ctx.has_exception() {
+            return (result, None);
+        }
+        let cause = match rejection.and_then(|reason| reason.restore(ctx).ok()) {
+            Some(reason) => format!(
+                "unhandled promise rejection: {}",
+                why(ctx, &ctx.throw(reason))
+            ),
+            None => "a promise was still pending when the function returned".to_owned(),
+        };
+        // Reading the reason can itself throw.
+        ctx.catch();
+        let message =
+            format!("{cause}; functions must be synchronous, so remove async, await and then()");
+        let error = serde_json::json!({ "name": "TypeError", "message": message });
+        (result, Some(error.to_string()))
+    }
+
+    /// Releases the JavaScript value held here. Must be called before the runtime is freed.
+    pub fn release(&self) {
+        self.rejection.take();
+    }
+}
