@@ -990,3 +990,32 @@ async fn other_pages_may_not_call_a_node_without_tokens() {
     let read = h2.query("read", "local", json!({ "name": "a" })).await;
     assert_eq!(read.ok(), json!(0));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn handlers_receive_arguments_as_sent() {
+    let app = include_str!("../engine/src/js/tests/apps/key-order.js");
+    let node = TestNode::serving(app, quick()).await;
+    let http = &node.http;
+    // The second order must not be served from the cache entry of the first.
+    for (sort, keys) in [
+        (json!({ "b": 1, "a": 1 }), "b,a"),
+        (json!({ "a": 1, "b": 1 }), "a,b"),
+    ] {
+        let args = json!({ "sort": sort });
+        assert_eq!(http.query("q", "local", args.clone()).await.ok(), keys);
+        assert_eq!(http.mutate("m", "", args.clone()).await.ok(), keys);
+        let mut watch = http
+            .watch(json!([{ "id": "1", "name": "q", "args": args }]))
+            .await;
+        assert_eq!(changes(&watch.find("step").await)[0].1, keys);
+        // A retry matches its receipt in any order.
+        assert_eq!(http.mutate("m", "same-key", args).await.ok(), "b,a");
+    }
+    let rounded = json!({ "sort": [1_234_567_890_123_456_789_u64] });
+    let invalid = (400, "invalid-args".to_owned());
+    assert_eq!(
+        http.mutate("m", "", rounded.clone()).await.problem(),
+        invalid
+    );
+    assert_eq!(http.query("q", "local", rounded).await.problem(), invalid);
+}

@@ -1,7 +1,5 @@
-//! Arguments in one form: fields of objects in order, no white space, texts written alike;
-//! numbers stay as they were written. Two texts of one form get one result. Pure.
-
-use std::collections::BTreeMap;
+//! Normalizes query arguments for use as a cache key: removes white space and unifies string
+//! escapes. Numbers and the order of keys stay as sent, because a handler can observe the order.
 
 /// Arguments nested deeper are refused, as the engine would.
 const DEPTH: usize = 127;
@@ -16,7 +14,7 @@ pub fn canonical(text: &str) -> Result<String, String> {
     value(&mut rest, &mut out, 0)?;
     match rest.trim_start_matches(WHITE).is_empty() {
         true => Ok(out),
-        false => Err("there is more behind the value".into()),
+        false => Err("unexpected characters after the JSON value".into()),
     }
 }
 
@@ -54,35 +52,26 @@ fn take(rest: &mut &str, sign: char) -> bool {
 
 fn object(rest: &mut &str, out: &mut String, depth: usize) -> Result<(), String> {
     take(rest, '{');
-    let mut fields = BTreeMap::new();
+    out.push('{');
     if !take(rest, '}') {
         loop {
             skip(rest);
             let name = string(rest)?;
             if !take(rest, ':') {
-                return Err("a field has no value".into());
+                return Err("expected ':' after an object key".into());
             }
-            let mut text = String::new();
-            value(rest, &mut text, depth + 1)?;
-            // As in JavaScript, the last of equal names holds.
-            fields.insert(name, text);
+            push_string(&name, out);
+            out.push(':');
+            value(rest, out, depth + 1)?;
             if take(rest, ',') {
+                out.push(',');
                 continue;
             }
             if take(rest, '}') {
                 break;
             }
-            return Err("an object has no end".into());
+            return Err("unterminated object".into());
         }
-    }
-    out.push('{');
-    for (i, (name, text)) in fields.iter().enumerate() {
-        if i > 0 {
-            out.push(',');
-        }
-        push_string(name, out);
-        out.push(':');
-        out.push_str(text);
     }
     out.push('}');
     Ok(())
@@ -99,7 +88,7 @@ fn list(rest: &mut &str, out: &mut String, depth: usize) -> Result<(), String> {
             } else if take(rest, ']') {
                 break;
             } else {
-                return Err("a list has no end".into());
+                return Err("unterminated array".into());
             }
         }
     }
@@ -115,9 +104,9 @@ fn string(rest: &mut &str) -> Result<String, String> {
         ends
     });
     let whole = end.and_then(|(at, _)| rest.get(..=at));
-    let whole = whole.ok_or("a text has no end")?;
+    let whole = whole.ok_or("unterminated string")?;
     *rest = &rest[whole.len()..];
-    serde_json::from_str(whole).map_err(|e| format!("a text is wrong: {e}"))
+    serde_json::from_str(whole).map_err(|e| format!("invalid string: {e}"))
 }
 
 fn push_string(text: &str, out: &mut String) {
@@ -134,7 +123,7 @@ fn scalar(rest: &mut &str, out: &mut String) -> Result<(), String> {
     let end = rest.find(ends).unwrap_or(rest.len());
     let (word, after) = rest.split_at(end);
     serde_json::from_str::<serde::de::IgnoredAny>(word)
-        .map_err(|_| "a value is not JSON".to_owned())?;
+        .map_err(|_| "invalid JSON value".to_owned())?;
     out.push_str(word);
     *rest = after;
     Ok(())
@@ -153,9 +142,9 @@ mod tests {
             ("{}", "{}"),
             (
                 " { \"b\" : [ 1 , 2.50 ] , \"a\" : null } ",
-                r#"{"a":null,"b":[1,2.50]}"#,
+                r#"{"b":[1,2.50],"a":null}"#,
             ),
-            (r#"{"a":1,"a":2}"#, r#"{"a":2}"#),
+            (r#"{"a":1,"a":2}"#, r#"{"a":1,"a":2}"#),
             (r#""\u0061\/""#, r#""a/""#),
             ("12345678901234567890123", "12345678901234567890123"),
             (r#"["\"",{"x":"\\"}]"#, r#"["\"",{"x":"\\"}]"#),

@@ -387,7 +387,13 @@ async fn land(mut landing: board::Landing) -> Result<Landed, Box<Problem>> {
     match landed.as_deref() {
         Ok(Some(landed)) => landed.clone(),
         _ => Err(Box::new(
-            Problem::new(503, code::NOT_READY, "Not ready", "this node stops").retryable(),
+            Problem::new(
+                503,
+                code::NOT_READY,
+                "Not ready",
+                "this node is shutting down",
+            )
+            .retryable(),
         )),
     }
 }
