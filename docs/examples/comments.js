@@ -1,4 +1,4 @@
-// A tree of comments: each knows how many replies are below it, and when the last one came.
+// Threaded comments, each with a reply count and the time of its latest reply.
 import { derived, fault, mutation, query, t, table } from "@flower/sdk";
 
 const comments = table(
@@ -7,8 +7,7 @@ const comments = table(
   { indexes: { byParent: ["parent", "at"] } },
 );
 
-// Replies below a comment, on all levels: those to it, and the replies below each of them.
-// A new reply is counted by the comments above it and by no other.
+// The number of direct and indirect replies. A new reply recomputes only its ancestors.
 const replies = derived(
   "replies",
   { comment: t.id(comments) },
@@ -20,7 +19,7 @@ const replies = derived(
   { materialize: { each: comments }, index: "byCount" },
 );
 
-// When something was last said at or below a comment.
+// The time of the newest comment in this subtree.
 const latest = derived("latest", { comment: t.id(comments) }, t.time(), (db, { comment }, get) => {
   let last = db.comments.get(comment).at;
   for (const reply of db.comments.byParent.range({ parent: comment })) {
@@ -29,7 +28,7 @@ const latest = derived("latest", { comment: t.id(comments) }, t.time(), (db, { c
   return last;
 }, { materialize: { each: comments } });
 
-// Says something, as a reply or as the beginning of a new thread. Answers the comment's id.
+// Adds a reply, or starts a thread if there is no parent. Returns the new id.
 export const say = mutation(
   {
     args: { parent: t.id(comments).optional(), author: t.text(40), text: t.text(2000) },
@@ -42,7 +41,7 @@ export const say = mutation(
   },
 );
 
-// Removes a comment and all that is below it. Answers how many comments that were.
+// Removes a comment and all its replies. Returns the number of comments removed.
 export const remove = mutation(
   { args: { comment: t.id(comments) }, returns: t.int(1), errors: { "no-comment": 404 } },
   (tx, { comment }) => {
@@ -58,7 +57,7 @@ export const remove = mutation(
   },
 );
 
-// The threads, those first in which something was said last; or the replies to a comment.
+// Lists the threads, or the replies to `parent`, most recently active first.
 export const list = query({ args: { parent: t.id(comments).optional() } }, (db, { parent }) =>
   db.comments.byParent
     .range({ parent: parent ?? null })
@@ -71,7 +70,7 @@ export const list = query({ args: { parent: t.id(comments).optional() } }, (db, 
     .sort((a, b) => b.latest - a.latest),
 );
 
-// The comments with the most replies: a range read, however many comments there are.
+// The comments with the most replies. Reads only `n` index entries.
 export const busiest = query({ args: { n: t.int(1, 100).optional() } }, (db, { n }) =>
   db.replies.byCount.range().desc().take(n ?? 10).all(),
 );

@@ -1,4 +1,4 @@
-// Counters by name: the smallest application that writes.
+// Named counters: a minimal application.
 import { mutation, query, t, table } from "@flower/sdk";
 
 table(
@@ -7,7 +7,7 @@ table(
   { indexes: { byKey: ["key"] } },
 );
 
-// Adds to a counter, 1 unless told otherwise; answers its new value.
+// Adds `by` (default 1) to a counter and returns its new value.
 export const bump = mutation(
   {
     args: { key: t.text(200), by: t.int().optional() },
@@ -25,13 +25,13 @@ export const bump = mutation(
   },
 );
 
-// The value of a counter; 0 for one that was never bumped.
+// The value of a counter, or 0 if it does not exist.
 export const read = query(
   { args: { key: t.text(200) }, returns: t.int() },
   (db, { key }) => db.counters.byKey.range({ key }).first()?.value ?? 0,
 );
 
-// Counters in the order of their keys.
+// A page of counters, sorted by key.
 export const list = query(
   { args: { cursor: t.text().optional(), size: t.int(1, 1000).optional() } },
   (db, { cursor, size }) => db.counters.byKey.range().page({ cursor, size: size ?? 100 }),

@@ -1,4 +1,4 @@
-// Customers, their orders and the lines of each: the example that the guides use.
+// Customers, orders and order lines. The guides use this example.
 import { derived, fault, mutation, query, t, table } from "@flower/sdk";
 
 const customers = table("customers", { name: t.text(80), since: t.time() });
@@ -15,12 +15,12 @@ table(
   { indexes: { byOrder: ["order"] } },
 );
 
-// What the lines of an order come to. Kept because totals read it.
+// The sum of an order's lines. It is stored because `total` reads it.
 const subtotal = derived("subtotal", { order: t.id(orders) }, t.int(0), (db, { order }) =>
   db.lines.byOrder.range({ order }).sum((line) => line.qty * line.cents),
 );
 
-// What an order costs: 5 % less from 500.00 on. Kept for every order, and in order.
+// The price after a 5% discount on orders of 500.00 or more. Stored and indexed for every order.
 const total = derived(
   "total",
   { order: t.id(orders) },
@@ -54,7 +54,7 @@ export const placeOrder = mutation(
   },
 );
 
-// Sets the quantity of a line; 0 removes it. Answers the order's new total in cents.
+// Sets the quantity of a line; 0 removes it. Returns the order's new total in cents.
 export const setQty = mutation(
   {
     args: { line: t.id("lines"), qty: t.int(0, 999) },
@@ -94,7 +94,7 @@ export const ordersOf = query(
       .page({ cursor, size: size ?? 20 }),
 );
 
-// All customers, in the order in which they were added.
+// The first 1,000 customers, in insertion order.
 export const listCustomers = query({ args: {} }, (db) => db.customers.range().take(1000).all());
 
 // The newest orders of all customers.
@@ -102,14 +102,14 @@ export const recent = query({ args: { n: t.int(1, 100).optional() } }, (db, { n 
   db.orders.byTime.range().desc().take(n ?? 10).all(),
 );
 
-// How many orders there are, of one customer or of all.
+// The number of orders, for one customer or overall.
 export const count = query(
   { args: { customer: t.id(customers).optional() }, returns: t.int(0) },
   (db, { customer }) =>
     customer ? db.orders.byCustomer.range({ customer }).count() : db.orders.count(),
 );
 
-// The largest orders: a range read of the index over totals, however many orders there are.
+// The largest orders. Reads only `n` entries of the index on `total`.
 export const ranking = query({ args: { n: t.int(1, 100).optional() } }, (db, { n }) =>
   db.total.byValue
     .range()

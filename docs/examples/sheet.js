@@ -1,6 +1,5 @@
-// A sheet: cells hold numbers or formulas over other cells, such as `=(A1 + B2) * 2` and
-// `=sum(A1, A2)`. A cell's value follows the cells that it names; whoever would make a cell
-// depend on itself is refused.
+// A spreadsheet. Cells hold numbers or formulas over other cells, such as `=(A1 + B2) * 2` and
+// `=sum(A1, A2)`. Values update automatically, and circular references are rejected.
 import { derived, fault, mutation, query, t, table } from "@flower/sdk";
 
 const cells = table(
@@ -9,22 +8,22 @@ const cells = table(
   { indexes: { byName: ["name"] } },
 );
 
-// The value of a cell. What goes wrong in a formula is the cell's error, and that of the
-// cells that name it; once it is mended, all of them have values again.
+// The value of a cell. An error in a formula propagates to the cells that reference it, until
+// the formula is fixed.
 const value = derived(
   "value",
   { cell: t.id(cells) },
   t.number(),
   (db, { cell }, get) =>
     evaluate(db.cells.get(cell).formula, (name) => {
-      // A cell that is not there counts as 0, and is seen when it comes.
+      // A missing cell counts as 0. Creating it later recomputes this value.
       const found = db.cells.byName.range({ name }).first();
       return found ? get(value, { cell: found.id }) : 0;
     }),
   { materialize: { each: cells } },
 );
 
-// Sets a cell; an empty formula clears it. Answers its value, or what is wrong with it.
+// Sets a cell; an empty formula clears it. Returns its value or error.
 export const set = mutation(
   { args: { name: t.text(8), formula: t.text(200) }, errors: { "bad-name": 400 } },
   (tx, { name, formula }) => {
@@ -40,7 +39,7 @@ export const set = mutation(
   },
 );
 
-// All cells in the order of their names, with formula and value or error.
+// All cells sorted by name, with formula and value or error.
 export const read = query({ args: {} }, (db) =>
   db.cells.byName
     .range()
@@ -56,7 +55,7 @@ function shown(db, cell) {
   }
 }
 
-// Sums, products, brackets, names and `sum(…)`. `valueOf` answers what a named cell holds.
+// Evaluates arithmetic, parentheses, references and `sum(…)`. `valueOf` resolves a reference.
 function evaluate(formula, valueOf) {
   if (!formula.startsWith("=")) return numberOf(formula);
   const tokens = formula.slice(1).match(/[A-Z]+[0-9]+|[0-9]+(\.[0-9]+)?|[a-z]+|[^\s]/g) ?? [];
@@ -113,6 +112,6 @@ function divided(a, b) {
 
 function numberOf(text) {
   const number = Number(text);
-  if (text.trim() === "" || !Number.isFinite(number)) throw new Error(`'${text}' is no number`);
+  if (text.trim() === "" || !Number.isFinite(number)) throw new Error(`'${text}' is not a number`);
   return number;
 }

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 
-const guide = readFileSync(new URL("../../../docs/guide.md", import.meta.url), "utf8");
+const guide = readFileSync(new URL("../../../docs/guide/watches.md", import.meta.url), "utf8");
 const blocks = [...guide.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code);
 const hook = blocks.find((code) => code.includes('from "react"'));
 const code = hook.replace(/^import (.*) from "react";/m, "const $1 = react;").replace("export ", "");
