@@ -1,6 +1,6 @@
 // A page that calls the functions of `app.ts`, and one that knows no application.
 import { connect } from "@flower/client";
-import type * as app from "./app";
+import type * as app from "./app.js";
 
 const db = connect<typeof app>("http://127.0.0.1:7700");
 const customer = "0000000000000001";
