@@ -182,6 +182,8 @@ pub struct Config {
     pub log_filter: String,
     /// Whether callers are told what a function threw.
     pub error_details: bool,
+    /// Whether `flower dev` runs this node. Not a setting.
+    pub dev: bool,
     /// How long a stopping node goes on serving, milliseconds.
     pub stop_grace_ms: u64,
     /// How long an idle HTTP/1.1 connection stays open, in milliseconds.
@@ -246,6 +248,7 @@ impl Config {
             log_format: read.log_format(),
             log_filter: read.text("log").unwrap_or_default(),
             error_details: read.one_of("error-details", &["off", "on"]) == "on",
+            dev: false,
             stop_grace_ms: read.number("stop-grace-ms", 0..=600_000),
             http_idle_timeout_ms: read.number("http-idle-timeout-ms", 1_000..=86_400_000),
             recent_bytes: read.bytes_if_given("recent-writes-bytes", sizing::RECENT),

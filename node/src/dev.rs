@@ -119,7 +119,11 @@ fn settings(
         ("error-details", "on".to_owned()),
         ("stop-grace-ms", "0".to_owned()),
     ]);
-    Config::from_given(&given, "dev").map_err(|e| e.to_string())
+    let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
+    Ok(Config {
+        dev: true,
+        ..config
+    })
 }
 
 /// A port that is taken is told with the flag that chooses others; the node would name settings

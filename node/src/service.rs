@@ -63,6 +63,8 @@ pub struct ServeSettings {
     pub admin_above_peer: i32,
     /// Whether callers are told what a function threw.
     pub error_details: bool,
+    /// Whether `flower dev` runs this node.
+    pub dev: bool,
     /// How long a stopping node goes on serving after it turned unready.
     pub stop_grace: Duration,
     /// How long an idle HTTP/1.1 connection stays open (`FLOWER_HTTP_IDLE_TIMEOUT_MS`).
@@ -88,6 +90,7 @@ impl Default for ServeSettings {
             deadline: Duration::from_secs(10),
             admin_above_peer: 1,
             error_details: false,
+            dev: false,
             stop_grace: Duration::from_secs(5),
             http_idle_timeout: Duration::from_secs(75),
             query_cache_bytes: limits::QUERY_CACHE_BYTES,
@@ -110,6 +113,7 @@ impl From<&crate::config::Config> for ServeSettings {
             retention_ms: config.receipt_retention_ms,
             admin_above_peer: i32::from(config.ports.admin) - i32::from(config.ports.peer),
             error_details: config.error_details,
+            dev: config.dev,
             stop_grace: Duration::from_millis(config.stop_grace_ms),
             http_idle_timeout: Duration::from_millis(config.http_idle_timeout_ms),
             watches: config.watches,

@@ -107,6 +107,27 @@ fn the_hook_of_the_guide_follows_a_query() {
 }
 
 #[test]
+fn the_client_reports_proxy_errors_and_lossy_arguments() {
+    script("proxy.mjs");
+}
+
+#[test]
+fn an_open_client_follows_a_restart_with_an_empty_database() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut dev = Dev::start(dir.path());
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/client/reset.mjs");
+    let mut command = Command::new("node");
+    command.arg(script).arg(dev.url());
+    let (child, mut lines) = piped(command);
+    let mut process = Process(child);
+    assert_eq!(line(&mut lines), "reset");
+    dev.data = dir.path().join("empty").display().to_string();
+    dev.restart();
+    writeln!(process.0.stdin.take().unwrap(), "done").unwrap();
+    assert!(process.0.wait().unwrap().success());
+}
+
+#[test]
 fn the_client_in_node() {
     let dir = tempfile::tempdir().unwrap();
     let mut dev = Dev::start(dir.path());

@@ -1,11 +1,11 @@
-/** A value as JSON holds it. */
+/** A JSON value. */
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
 
 /** How fresh a read must be; `session` by default: never older than what this client has seen. */
 export type ReadClass = "local" | "session" | "fresh" | { bounded: number };
 
 export interface Options {
-  /** Token for the client API; or a function that gives one, asked again for every request. */
+  /** The client token, or a function that is called for every request to get it. */
   token?: string | (() => string | Promise<string>);
   /** Replaces the global `fetch`. */
   fetch?: typeof fetch;
@@ -13,12 +13,12 @@ export interface Options {
 
 export interface CallOptions {
   /**
-   * Give up after so many milliseconds, 60,000 when not given; while no node has ever answered,
-   * with the first attempt that fails after 5,000. A mutation whose outcome is in doubt is not given
-   * up.
+   * How long to retry, in milliseconds. Defaults to 60,000, and is cut to about 5,000 if no node
+   * has ever responded. During an outage, a mutation that may have committed is retried past this
+   * timeout until its outcome is known; use `signal` for a hard limit.
    */
   timeoutMs?: number;
-  /** Gives up when it aborts. */
+  /** Cancels the call. */
   signal?: AbortSignal;
 }
 
@@ -27,11 +27,11 @@ export interface QueryOptions extends CallOptions {
 }
 
 export interface MutateOptions extends CallOptions {
-  /** Idempotency key; a new UUIDv7 when not given. Keep it to ask again after a crash. */
+  /** The idempotency key; a new UUIDv7 by default. Save it to retry after a crash. */
   key?: string;
 }
 
-/** What the node says of an error (RFC 9457). */
+/** An error response from a node (RFC 9457). */
 export interface Problem {
   type: string;
   title: string;
@@ -49,29 +49,31 @@ export interface Problem {
 
 export class FlowerError extends Error {
   /**
-   * Code of the problem: `fault:<name>` for a declared fault; `unreachable` when no node answers;
-   * `aborted` when its signal gave the call up, `closed` when `close` did;
-   * `not-sent` when the request cannot be made, because `token` throws or a key is no header;
-   * `result-not-kept` when a mutation has happened, the answer with its result was lost, and the
-   * result was too large (above 64 KiB) to be kept for the next attempt. */
+   * The node's error code, such as `fault:<name>`, or one of:
+   * - `unreachable`: no node responded, or a proxy responded instead.
+   * - `aborted`, `closed`: cancelled by the signal or by `close()`.
+   * - `not-sent`: the arguments or the key are invalid, or `token` threw.
+   * - `result-not-kept`: the mutation committed, but its response was lost and the result is too
+   * large (over 64 KiB) to replay.
+   */
   readonly code: string;
-  /** `unknown` when a mutation may have happened, `applied` when it has. */
+  /** Whether the mutation committed. If `unknown`, retry with the same `key`. */
   readonly outcome: "not-applied" | "unknown" | "applied";
-  /** What the node said, if it said anything. */
+  /** The node's error response, if any. */
   readonly problem?: Problem;
-  /** Key of the mutation. */
+  /** The mutation's idempotency key. */
   readonly key?: string;
 }
 
 export interface Seen {
-  /** Revision that all values of this step are of. */
+  /** The revision of this update. */
   revision: number;
 }
 
 export interface WatchOptions {
   /**
-   * The query has no result now, the whole watch is refused, or no node has ever answered; all are
-   * tried again. Without it, `console.error` is told, once for each cause.
+   * Called when the query fails, the stream is rejected, or an outage persists. The client keeps
+   * retrying. By default, each cause is logged once with `console.error`.
    */
   onError?: (error: FlowerError, seen: Seen) => void;
 }
@@ -80,7 +82,7 @@ export interface Client {
   /** Highest revision that this client has seen. */
   readonly revision: number;
   query<T = Json>(name: string, args?: object, options?: QueryOptions): Promise<T>;
-  /** Runs a mutation once: tried again under its key until its outcome is known. */
+  /** Runs a mutation at most once, retrying with the same idempotency key. */
   mutate<T = Json>(name: string, args?: object, options?: MutateOptions): Promise<T>;
   /**
    * Calls `onValue` with the result, and again whenever it changes. All queries watched by one
@@ -92,7 +94,7 @@ export interface Client {
     onValue: (value: T, seen: Seen) => void,
     options?: WatchOptions,
   ): () => void;
-  /** Ends all watches and calls. */
+  /** Cancels all watches and calls. */
   close(): void;
 }
 
@@ -109,7 +111,7 @@ type Sent<T> = T extends undefined | void ? null : T;
 /** Arguments may be left out where none is required. */
 type Rest<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];
 
-/** A client that knows the functions of an application, and what they take and answer. */
+/** A client typed with an application's function names, arguments and results. */
 export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "watch"> {
   query<K extends Names<App, "query">>(
     name: K,
@@ -127,10 +129,10 @@ export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "wat
   ): () => void;
 }
 
-/** A client of the nodes at these addresses, such as `http://127.0.0.1:7700`. */
+/** Creates a client for one or more node URLs, such as `http://127.0.0.1:7700`. */
 export function connect(url: string | string[], options?: Options): Client;
 /**
- * The same with the types of an application's module:
+ * Creates a client typed with an application's module:
  * `import type * as app from "./app.ts"; const db = connect<typeof app>(url);`
  */
 export function connect<App extends object>(

@@ -11,6 +11,8 @@ const TIMEOUT_MS = 60_000;
 const ABSENT_MS = 5_000;
 /** Tries of a watch that take about as long. */
 const ABSENT_TRIES = 5;
+/** Consecutive failures, about 30 s, after which a watch reports even a temporary error. */
+const OUTAGE_TRIES = 12;
 /** A node answers within its own limit, which is shorter. */
 const ATTEMPT_MS = 15_000;
 /** A node says at least every 15 s that there is nothing new; twice that, and it is gone. */
@@ -63,7 +65,9 @@ function uuidAt(time) {
 
 /** A client of the nodes at these addresses. */
 export function connect(url, options = {}) {
-  return new Client([url].flat(), options);
+  // `urls.map(connect)` passes an index.
+  const given = typeof options === "number" ? {} : options;
+  return new Client([url].flat(), checkOptions("connect", given, ["token", "fetch"]));
 }
 
 function fromProblem(problem, key, outcome) {
@@ -78,7 +82,7 @@ function fromProblem(problem, key, outcome) {
 function unreachable(urls, cause, key) {
   // `fetch` itself says only that it failed.
   const why = cause.cause?.message || cause.cause?.code || cause.message;
-  return new FlowerError(`no node answers at ${urls.join(", ")}: ${why}`, {
+  return new FlowerError(`cannot reach Flower at ${urls.join(", ")}: ${why}`, {
     code: "unreachable",
     key,
     cause,
@@ -145,7 +149,7 @@ function linked(signals, ms) {
     if (signal.aborted) stop();
     return follow(signal, stop);
   });
-  const late = () => cut.abort(new Error(`nothing came within ${ms} ms`));
+  const late = () => cut.abort(new Error(`no response within ${ms} ms`));
   const timer = ms === undefined ? undefined : setTimeout(late, ms);
   const end = () => {
     clearTimeout(timer);
@@ -177,7 +181,8 @@ function retryAfter(response) {
 async function problemOf(response) {
   try {
     const problem = await response.json();
-    return typeof problem?.code === "string" ? problem : undefined;
+    // A gateway's own JSON errors often have a `code` too.
+    return typeof problem?.code === "string" && "retryable" in problem ? problem : undefined;
   } catch {
     return undefined;
   }
@@ -186,11 +191,116 @@ async function problemOf(response) {
 /** Code of a request that could not even be made. */
 const NOT_MADE = "not-sent";
 
+/** Statuses below 500 that a proxy also sends while it is busy or being reconfigured. */
+const TEMPORARY = [404, 408, 421, 425, 429, 499];
+
+/**
+ * Classifies a response that came from a proxy or another server instead of Flower.
+ * `rejected`: the request was not forwarded. `permanent`: a retry would get the same response.
+ * `outage`: the proxy cannot reach a node, which is equivalent to a broken connection.
+ * @param {Response} response
+ */
+function classify({ status }) {
+  const unsupported = status === 501 || status === 505 || status === 511;
+  const rejected = unsupported || (status >= 300 && status < 499 && status !== 408);
+  const outage = !unsupported && status >= 502;
+  return { rejected, outage, permanent: rejected && !TEMPORARY.includes(status) };
+}
+
+/**
+ * The error for such a response.
+ * @param {Response} response
+ * @param {{ key?: string, outcome?: string }} [mutation]
+ */
+function foreignError({ status }, mutation) {
+  const advice = status === 413 ? "the request exceeds its size limit" : "check the URL and the proxy";
+  const message = `HTTP status ${status} from a proxy or another server that is not Flower; ${advice}`;
+  return new FlowerError(message, { code: "unreachable", ...mutation });
+}
+
+/**
+ * Returns undefined if the text is not JSON.
+ * @param {string} text
+ */
+function parseJson(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Describes a value that JSON would not preserve. Type tags work across frames; `instanceof` does not.
+ * @param {unknown} value The value after `toJSON`.
+ * @param {unknown} original The value before it.
+ */
+function lossOf(value, original) {
+  const tagOf = (object) => Object.prototype.toString.call(object).slice(8, -1);
+  if (typeof value === "number") return Number.isFinite(value) ? undefined : String(value);
+  if (["function", "symbol", "bigint"].includes(typeof value)) return `a ${typeof value}`;
+  if (value === null) return tagOf(original) === "Date" ? "an invalid Date" : undefined;
+  if (typeof value !== "object" || Array.isArray(value)) return undefined;
+  const tag = tagOf(value);
+  if (["Number", "String", "Boolean"].includes(tag)) return lossOf(value.valueOf(), original);
+  if (["Map", "Set", "Promise", "Error"].includes(tag) || ArrayBuffer.isView(value)) {
+    return `an instance of ${tag}`;
+  }
+  const prototype = Object.getPrototypeOf(value);
+  const plain = tag === "Object" && (prototype === null || Object.getPrototypeOf(prototype) === null);
+  if (plain || Object.keys(value).length > 0) return undefined;
+  return `an instance of ${tag === "Object" ? value.constructor?.name : tag}`;
+}
+
+/**
+ * Serializes arguments, and throws instead of losing data.
+ * @param {string} name
+ * @param {unknown} args
+ */
+function encodeArgs(name, args) {
+  try {
+    return JSON.stringify(args, function (key, value) {
+      const loss = lossOf(value, this[key]);
+      if (loss === undefined) return value;
+      const place = Array.isArray(this) ? `element ${key}` : key === "" ? "the value" : `'${key}'`;
+      throw new TypeError(`${place} is ${loss}, which JSON cannot represent`);
+    });
+  } catch (cause) {
+    throw new FlowerError(`invalid arguments for ${name}: ${cause.message}`, { code: NOT_MADE, cause });
+  }
+}
+
+/** Likely misnomers of options. Ignoring one would silently drop a guarantee. */
+const MISNOMERS = { key: "idempotencyKey", timeoutMs: "timeout", read: "consistency" };
+const warned = new Set();
+
+/**
+ * Returns the options after checking their names. Other unknown names only get a warning,
+ * because callers pass larger objects, such as a framework's context with its `signal`.
+ * @param {string} method
+ * @param {Record<string, unknown>} options
+ * @param {string[]} known
+ */
+function checkOptions(method, options, known) {
+  if (typeof options !== "object" || options === null || options instanceof AbortSignal) {
+    throw new TypeError(`${method}(): the options must be an object: { ${known.join(", ")} }`);
+  }
+  for (const name of Object.keys(options)) {
+    if (known.includes(name) || options[name] === undefined) continue;
+    const meant = known.find((one) => MISNOMERS[one] === name && options[one] === undefined);
+    const message = `${method}(): unknown option '${name}'; expected ${meant ?? known.join(", ")}`;
+    if (meant) throw new TypeError(message);
+    if (!warned.has(message)) console.warn(`Flower: ${message}`);
+    warned.add(message);
+  }
+  return options;
+}
+
 /** The address of a node, without a slash at its end. */
 function address(url) {
   const { protocol, href } = URL.canParse(url) ? new URL(url) : {};
   if (protocol === "http:" || protocol === "https:") return href.replace(/\/+$/, "");
-  throw new TypeError(`'${url}' is no address of a node: write http://host:port`);
+  throw new TypeError(`'${url}' is not a valid node URL; use http://host:port`);
 }
 
 class Client {
@@ -205,7 +315,7 @@ class Client {
   revision = 0;
 
   constructor(urls, { token, fetch = globalThis.fetch } = {}) {
-    if (urls.length === 0) throw new TypeError("connect needs the address of a node");
+    if (urls.length === 0) throw new TypeError("connect() requires at least one node URL");
     this.#urls = urls.map(address);
     this.#token = token;
     this.#fetch = (...request) => fetch(...request);
@@ -215,11 +325,15 @@ class Client {
       revision: () => this.revision,
       saw: (revision) => this.#saw(revision),
       rotate: () => this.#at++,
-      absent: (error) => (this.#answered ? undefined : unreachable(this.#urls, error)),
+      answered: () => this.#answered,
+      unreachable: (error) => unreachable(this.#urls, error),
     });
   }
 
-  async query(name, args = {}, { read = "session", timeoutMs = TIMEOUT_MS, signal } = {}) {
+  async query(name, args = {}, options = {}) {
+    checkOptions("query", options, ["read", "timeoutMs", "signal"]);
+    const { read = "session", timeoutMs = TIMEOUT_MS, signal } = options;
+    const body = encodeArgs(name, args);
     const classOf = () => {
       if (read === "session") return `session; min=${this.revision}`;
       return typeof read === "object" ? `bounded; ms=${read.bounded}` : read;
@@ -228,13 +342,15 @@ class Client {
       method: "POST",
       path: `/v1/p/_/q/${encodeURIComponent(name)}`,
       headers: { "flower-read": classOf() },
-      body: JSON.stringify(args),
+      body,
     });
     return this.#persist(request, { timeoutMs, signal });
   }
 
-  async mutate(name, args = {}, { key: given, timeoutMs = TIMEOUT_MS, signal } = {}) {
-    const body = JSON.stringify(args);
+  async mutate(name, args = {}, options = {}) {
+    checkOptions("mutate", options, ["key", "timeoutMs", "signal"]);
+    const { key: given, timeoutMs = TIMEOUT_MS, signal } = options;
+    const body = encodeArgs(name, args);
     let key = given ?? uuidv7();
     let renewed = given !== undefined;
     const renew = (nowMs) => {
@@ -252,8 +368,22 @@ class Client {
     return this.#persist(request, { timeoutMs, signal, key, renew });
   }
 
-  watch(name, args, onValue, { onError } = {}) {
-    return this.#watcher.add({ name, args: JSON.stringify(args ?? {}), onValue, onError });
+  watch(name, args, onValue, options = {}) {
+    if (typeof onValue !== "function") {
+      throw new TypeError("watch(name, args, onValue): onValue must be a function");
+    }
+    const { onError } = checkOptions("watch", options, ["onError"]);
+    try {
+      return this.#watcher.add({ name, args: encodeArgs(name, args ?? {}), onValue, onError });
+    } catch (error) {
+      // Reported like arguments that the node rejects: later, and not after the watch is stopped.
+      const timer = setTimeout(() => {
+        if (this.#closing.signal.aborted) return;
+        if (onError) onError(error, { revision: this.revision });
+        else complain({}, `watched query ${name} failed`, error);
+      }, 0);
+      return () => clearTimeout(timer);
+    }
   }
 
   close() {
@@ -273,7 +403,7 @@ class Client {
       if (token) all.authorization = `Bearer ${token}`;
       new Headers(all);
     } catch (cause) {
-      const why = `the request cannot be made: ${cause?.message ?? cause}`;
+      const why = `could not build the request: ${cause?.message ?? cause}`;
       throw new FlowerError(why, { code: NOT_MADE, cause });
     }
     const url = this.#urls[this.#at % this.#urls.length] + path;
@@ -284,9 +414,10 @@ class Client {
 
   /** Sends until there is a final answer, or the time is up with nothing in doubt. */
   async #persist(request, { timeoutMs, signal, key, renew }) {
+    if (Number.isNaN(Number(timeoutMs))) throw new TypeError("timeoutMs must be a number");
     const stop = linked([this.#closing.signal, signal]);
     try {
-      return await this.#attempts(request, { timeoutMs, stop: stop.signal, key, renew });
+      return await this.#attempts(request, { timeoutMs: Number(timeoutMs), stop: stop.signal, key, renew });
     } finally {
       stop.end();
     }
@@ -296,29 +427,35 @@ class Client {
     const mutates = key !== undefined;
     const begun = Date.now();
     let doubt = false;
+    let rejections = 0;
     let error;
     for (let n = 0; ; n++) {
       let wait = pauseOf(n);
       let patience = timeoutMs;
+      // Whether retrying past the timeout can reveal the outcome of a mutation that is in doubt.
+      let resolvable = true;
       // A mutation that is cut off is in doubt, and tried again whatever the time.
       const left = mutates ? ATTEMPT_MS : Math.max(begun + timeoutMs - Date.now(), 0);
       const attempt = linked([stop], Math.min(left, ATTEMPT_MS));
       try {
         const response = await this.#send({ ...request(), signal: attempt.signal });
-        if (response.ok) {
-          const result = await response.json();
+        const result = response.ok ? parseJson(await response.text()) : undefined;
+        if (result !== undefined) {
           this.#saw(Number(response.headers.get("flower-revision")) || 0);
           if (response.headers.get("flower-result") !== "not-kept") return result;
-          const why = "the mutation has happened; its result was too large to be kept for a retry";
+          const why = "the mutation committed, but its response was lost and the result is too large to replay";
           error = new FlowerError(why, { code: "result-not-kept", outcome: "applied", key });
           throw error;
         }
-        const problem = await problemOf(response);
+        const problem = response.ok ? undefined : await problemOf(response);
         wait = Math.max(wait, retryAfter(response));
         if (problem === undefined) {
-          // A proxy's answer says nothing of what happened behind it.
-          doubt ||= mutates;
-          error = new FlowerError(`HTTP status ${response.status}`, { code: "unreachable", key });
+          const { rejected, permanent, outage } = classify(response);
+          doubt ||= mutates && !rejected;
+          resolvable = outage;
+          error = foreignError(response, { key, outcome: doubt ? "unknown" : "not-applied" });
+          // Another address may not be behind the same proxy.
+          if (permanent && ++rejections >= this.#urls.length) throw error;
         } else {
           // A key that was made a moment ago is too old: it never ran, and this clock is behind.
           const other = problem.code === "key-expired" && !doubt && renew?.(problem.data?.nowMs);
@@ -349,7 +486,7 @@ class Client {
         if (stop.aborted) {
           const outcome = doubt || mutates ? "unknown" : "not-applied";
           const code = givenUp(stop);
-          throw new FlowerError("the call was given up", { code, outcome, key, cause: failed });
+          throw new FlowerError("the call was cancelled", { code, outcome, key, cause: failed });
         }
         // The connection broke: whether the request arrived is not known, unless there was none.
         doubt ||= mutates && !neverSent(failed);
@@ -362,13 +499,13 @@ class Client {
         attempt.end();
       }
       this.#at++;
-      if (!doubt && Date.now() + wait >= begun + patience) throw error;
+      if (!(doubt && resolvable) && Date.now() + wait >= begun + patience) throw error;
       try {
         await sleep(wait, stop);
       } catch (cause) {
         const code = givenUp(stop);
         const outcome = doubt ? "unknown" : "not-applied";
-        throw new FlowerError("the call was given up", { code, outcome, key, cause });
+        throw new FlowerError("the call was cancelled", { code, outcome, key, cause });
       }
     }
   }
@@ -429,11 +566,10 @@ class Watcher {
       try {
         least = await this.#stream();
       } catch (error) {
-        // A connection that ends is nothing to tell; one that never was is, after a few tries.
-        const absent = this.#failures === ABSENT_TRIES && this.#client.absent(error);
         if (this.#client.signal.aborted) break;
+        const tries = this.#client.answered() ? OUTAGE_TRIES : ABSENT_TRIES;
         if (error instanceof FlowerError) this.#failed(error);
-        else if (absent) this.#failed(absent);
+        else this.#failedAfter(tries, this.#client.unreachable(error));
       }
       if (this.#queries.size === 0) break;
       try {
@@ -450,8 +586,27 @@ class Watcher {
     // Those that an onError begins meanwhile are not told of it.
     for (const { onError } of [...this.#queries.values()]) {
       if (onError) call(() => onError(error, { revision: this.#revision }));
-      else complain(this.#told, "nothing can be watched", error);
+      else complain(this.#told, "the watch stream failed", error);
     }
+  }
+
+  /** Reports a temporary error once per outage, after `tries` consecutive failures. */
+  #failedAfter(tries, error) {
+    if (this.#failures < tries || this.#told.outage) return;
+    this.#told.outage = true;
+    this.#failed(error);
+  }
+
+  /** Handles a response that is not an event stream. Returns the minimum delay before a retry. */
+  async #rejected(response) {
+    const problem = await problemOf(response);
+    const error = problem ? fromProblem(problem) : foreignError(response);
+    if (problem ? !problem.retryable : response.ok || classify(response).permanent) {
+      this.#failed(error);
+      return REFUSED_MS;
+    }
+    this.#failedAfter(problem && problem.code !== "timeout" ? OUTAGE_TRIES : ABSENT_TRIES, error);
+    return retryAfter(response);
   }
 
   /** One stream, to its end; gives the least pause before the next. */
@@ -476,12 +631,10 @@ class Watcher {
         body: `{"queries":[${queries.join(",")}]}`,
         signal: cut.signal,
       });
-      if (!response.ok) {
+      const type = response.headers.get("content-type");
+      if (!response.ok || /html|json/.test(type)) {
         this.#client.rotate();
-        const problem = await problemOf(response);
-        if (!problem || problem.retryable) return retryAfter(response);
-        this.#failed(fromProblem(problem));
-        return REFUSED_MS;
+        return await this.#rejected(response);
       }
       const decoder = new TextDecoder();
       let text = "";
@@ -499,6 +652,7 @@ class Watcher {
         }
       }
       this.#client.rotate();
+      if (this.#open.id === undefined) this.#failedAfter(ABSENT_TRIES, foreignError(response));
       return 0;
     } catch (error) {
       // Broken, or silent; or nobody watches any more.
@@ -550,7 +704,7 @@ class Watcher {
         query.etag = undefined;
         const error = fromProblem(told.problem);
         if (query.onError) call(() => query.onError(error, { revision: told.to }));
-        else complain(query.told, `the watch of ${query.name} has no result`, error);
+        else complain(query.told, `watched query ${query.name} failed`, error);
         return undefined;
       }
       case "moved":

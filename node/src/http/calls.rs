@@ -12,7 +12,7 @@ use axum::{
     routing::{get, patch, post},
 };
 use flower_api::{
-    PartitionId,
+    PartitionId, Revision,
     wire::{Outcome, Problem, code, header},
 };
 use http::{
@@ -110,6 +110,16 @@ pub(super) struct Call {
 }
 
 impl Call {
+    /// The revision that a read must wait for, given the highest one that the client has seen.
+    /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
+    /// earlier, discarded database and would never arrive.
+    pub(super) fn session_floor(&self, service: &Service, seen: Revision) -> Revision {
+        if self.front.0.settings.dev && seen > service.consensus.view().revision() {
+            return Revision(0);
+        }
+        seen
+    }
+
     /// What the path names behind `/v1/p/{partition}/x/`, decoded.
     pub(super) fn last_segment(&self) -> Result<String, Box<Problem>> {
         let segment = self.parts.uri.path().rsplit('/').next().unwrap_or_default();

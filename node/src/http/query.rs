@@ -25,7 +25,7 @@ pub(super) async fn query(State(front): State<Front>, request: Request) -> Respo
 
 async fn run_query(call: Call, body: Body) -> Answer {
     let name = call.function()?;
-    let class = match call.header(header::READ)? {
+    let mut class = match call.header(header::READ)? {
         Some(text) => text.parse::<ReadClass>().map_err(malformed)?,
         None => ReadClass::Local,
     };
@@ -33,6 +33,9 @@ async fn run_query(call: Call, body: Body) -> Answer {
     let args =
         canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))?;
     let service = call.service()?;
+    if let ReadClass::Session { min } = &mut class {
+        *min = call.session_floor(&service, *min);
+    }
     let answer = service
         .reader
         .query(&name, &args, &share, class, call.deadline)

@@ -49,7 +49,7 @@ async fn run_open(call: Call, body: Body) -> Answer {
     if let Err(wait) = service.watches.admit() {
         return Ok(too_many(wait, &call.id));
     }
-    let from = last_event(&call)?;
+    let from = call.session_floor(&service, last_event(&call)?);
     let (bytes, _share) = call.body(body).await?;
     let wanted: Open = body::json(&bytes)?;
     // Short queries take up many times their bytes of the body: nobody waits with too many.

@@ -176,7 +176,7 @@ async function anAddressWhereNobodyListensIsToldSoon() {
   for (const call of [(db) => db.query("q"), (db) => db.mutate("m")]) {
     const [took, message] = await ended(client(refused).db, call);
     assert.ok(took > 1_000 && took < 5_000, `${took}`);
-    assert.equal(message, "no node answers at http://node: connect ECONNREFUSED");
+    assert.equal(message, "cannot reach Flower at http://node: connect ECONNREFUSED");
     // A node that has answered before is starting again, more likely.
     const { db } = client(() => new Response("1"), refused);
     await db.query("q");
@@ -246,14 +246,14 @@ async function aWatchThatFailsIsToldOnTheConsoleOnceForEachCause() {
     await until("it is asked for again", () => wrong.asked.length === 4);
     wrong.db.close();
     await settle();
-    assert.deepEqual(said.splice(0), ["Flower: nothing can be watched: t: d"]);
+    assert.deepEqual(said.splice(0), ["Flower: the watch stream failed: t: d"]);
 
     const nobody = client(lost);
     nobody.db.watch("a", {}, () => {});
     await until("it is tried for long", () => nobody.asked.length === 12);
     nobody.db.close();
-    const why = "no node answers at http://node: the connection broke";
-    assert.deepEqual(said.splice(0), [`Flower: nothing can be watched: ${why}`]);
+    const why = "cannot reach Flower at http://node: the connection broke";
+    assert.deepEqual(said.splice(0), [`Flower: the watch stream failed: ${why}`]);
 
     const { db } = client(opens);
     const before = streams.length;
@@ -263,7 +263,7 @@ async function aWatchThatFailsIsToldOnTheConsoleOnceForEachCause() {
       streams.at(-1).send("error", { q: "1", to: 1, problem: { title: "t", detail, code: "c" } });
     for (const detail of ["/bord", "/bord", "other"]) fails(detail);
     await until("both are said", () => said.length === 2);
-    const begin = "Flower: the watch of tasksOf has no result: t: ";
+    const begin = "Flower: watched query tasksOf failed: t: ";
     assert.deepEqual(said, [`${begin}/bord`, `${begin}other`]);
     db.close();
     await settle();
@@ -376,6 +376,24 @@ async function aClockThatIsFarBehindStopsNoMutation() {
   }
 }
 
+async function aWatchReportsALongOutageOnce() {
+  const gateway = () => new Response("<html>", { status: 502 });
+  for (const [answers, message] of [
+    [[gateway], /HTTP status 502/],
+    [[() => new Response("OK")], /HTTP status 200/],
+    [[gateway, lost], /cannot reach Flower/],
+    [[refusal(504, "timeout", { retryable: true })], /t: d/],
+  ]) {
+    const { db, asked } = client(...answers);
+    const errors = [];
+    db.watch("q", {}, () => {}, { onError: (error) => errors.push(error.message) });
+    await until("it has retried for long", () => asked.length === 20);
+    db.close();
+    assert.equal(errors.length, 1);
+    assert.match(errors[0], message);
+  }
+}
+
 await aClockThatIsFarBehindStopsNoMutation();
 await aClientKeepsNothingOfItsCalls();
 await aResultThatWasNotKeptIsNoNull();
@@ -390,8 +408,9 @@ await nothingWasSentWhereAConnectionTimesOut();
 await aQueryIsGivenUpWhenItsTimeIsUp();
 await aCallThatIsGivenUpSaysByWhom();
 await aWatchThatFailsIsToldOnTheConsoleOnceForEachCause();
+await aWatchReportsALongOutageOnce();
 for (const address of ["127.0.0.1:7700", "localhost:7700", ""]) {
-  assert.throws(() => connect(address), /write http:\/\/host:port/);
+  assert.throws(() => connect(address), /use http:\/\/host:port/);
 }
 console.log("done");
 process.exit(0);
