@@ -158,6 +158,19 @@ impl Flower {
             .collect())
     }
 
+    /// Identifies each pod's container; changes when one restarts or is being deleted.
+    pub async fn incarnations(&self) -> Result<Vec<Value>> {
+        let id = |pod: &Value| {
+            let (meta, container) = (&pod["metadata"], &pod["status"]["containerStatuses"][0]);
+            json!([
+                meta["uid"],
+                meta["deletionTimestamp"],
+                container["restartCount"]
+            ])
+        };
+        Ok(self.pods().await?.iter().map(id).collect())
+    }
+
     /// The first token of a kind: `client`, `admin` or `peer`.
     pub async fn token(&self, kind: &str) -> Result<String> {
         let secret = self

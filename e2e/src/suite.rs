@@ -199,12 +199,12 @@ async fn one(paths: &Paths, test: &tests::Test) -> Result<String> {
             note(&format!("cannot repair the cluster: {why:#}"));
         }
     }
-    let closed = scene.close().await;
     if !flavors.is_empty() {
         deploy::charts(paths)
             .await
             .context("reinstalling the test operator")?;
     }
+    let closed = scene.close().await;
     let saw = result?;
     closed.context("cleaning up after the test")?;
     Ok(saw)

@@ -64,7 +64,18 @@ impl Caller {
         Self::with(flower, http1()).await
     }
 
-    /// The same over a given HTTP client.
+    /// A client that calls the leader's pod directly.
+    pub async fn of_leader(flower: &Flower) -> Result<Self> {
+        let pod = flower.scene.get("Pod", &flower.leader().await?.0).await?;
+        let address = pod["status"]["podIP"].as_str().context("no pod address")?;
+        let base = format!("http://{address}:{}", flower_api::ports::CLIENT);
+        Ok(Self {
+            base,
+            ..Self::of(flower).await?
+        })
+    }
+
+    /// A client that goes through the Service with the given HTTP client.
     pub async fn with(flower: &Flower, http: HttpClient) -> Result<Self> {
         let base = format!(
             "http://{}:{}",

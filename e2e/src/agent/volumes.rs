@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use k8s_openapi::api::core::v1::{Event, PersistentVolume, PersistentVolumeClaim};
-use kube::api::{Api, DeleteParams, ListParams, PostParams};
+use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
 
@@ -15,7 +15,7 @@ use crate::run::run;
 
 /// The provisioner's name in the StorageClass.
 const PROVISIONER: &str = "flowerdb.dev/e2e-local";
-const CLASS: &str = "flower-local";
+const CLASSES: [&str; 2] = ["flower-local", "flower-expandable"];
 const NODE: &str = "volume.kubernetes.io/selected-node";
 /// The smallest XFS.
 const LEAST: u64 = 300 << 20;
@@ -63,9 +63,11 @@ impl Volumes {
             }
         }
         for claim in claims.list(&cached).await?.items {
-            if let Some(node) = waiting(&claim)
-                && let Err(error) = self.make(&volumes, &claim, node).await
-            {
+            let done = match waiting(&claim) {
+                Some(node) => self.make(&volumes, &claim, node).await,
+                None => self.expand(&volumes, &claim).await,
+            };
+            if let Err(error) = done {
                 self.refuse(&claim, &format!("{error:#}")).await?;
             }
         }
@@ -110,7 +112,7 @@ impl Volumes {
                 "capacity": {"storage": asked},
                 "accessModes": claim.spec.as_ref().and_then(|spec| spec.access_modes.clone()),
                 "persistentVolumeReclaimPolicy": "Delete",
-                "storageClassName": CLASS,
+                "storageClassName": class(claim),
                 "local": {"path": folder},
                 "claimRef": {
                     "apiVersion": "v1",
@@ -126,6 +128,48 @@ impl Volumes {
         }))?;
         volumes.create(&PostParams::default(), &volume).await?;
         println!("{} made {name}, {asked} on {node}", jiff::Timestamp::now());
+        Ok(())
+    }
+
+    /// Grows a mounted volume to its claim's request, as a CSI driver with online expansion does.
+    async fn expand(
+        &self,
+        volumes: &Api<PersistentVolume>,
+        claim: &PersistentVolumeClaim,
+    ) -> Result<()> {
+        let object = serde_json::to_value(claim)?;
+        let (Some(name), Some(asked), Some(has), Some(_)) = (
+            object["spec"]["volumeName"].as_str(),
+            object["spec"]["resources"]["requests"]["storage"].as_str(),
+            object["status"]["capacity"]["storage"].as_str(),
+            class(claim),
+        ) else {
+            return Ok(());
+        };
+        if bytes(asked)? <= bytes(has)? {
+            return Ok(());
+        }
+        let image = self.image(name)?;
+        std::fs::File::options()
+            .write(true)
+            .open(&image)?
+            .set_len(bytes(asked)?)?;
+        let device = loop_device(&image.display().to_string()).await?;
+        run(
+            "losetup",
+            &["--set-capacity", &device.context("no loop device")?],
+        )
+        .await?;
+        run("xfs_growfs", &[self.mount(name).await?]).await?;
+        let grown = |part: &str| Patch::Merge(json!({part: {"capacity": {"storage": asked}}}));
+        let params = PatchParams::default();
+        volumes.patch(name, &params, &grown("spec")).await?;
+        Api::<PersistentVolumeClaim>::namespaced(
+            self.client.clone(),
+            &claim.namespace().unwrap_or_default(),
+        )
+        .patch_status(&claim.name_any(), &params, &grown("status"))
+        .await?;
         Ok(())
     }
 
@@ -224,11 +268,17 @@ fn provisioned_by_us(volume: &PersistentVolume) -> bool {
         .is_some_and(|by| by == PROVISIONER)
 }
 
+/// The claim's storage class, if this provisioner serves it.
+fn class(claim: &PersistentVolumeClaim) -> Option<&str> {
+    let class = claim.spec.as_ref()?.storage_class_name.as_deref();
+    class.filter(|class| CLASSES.contains(class))
+}
+
 /// The node that a claim of our class waits for a volume on.
 fn waiting(claim: &PersistentVolumeClaim) -> Option<&str> {
     let spec = claim.spec.as_ref()?;
     let unbound = spec.volume_name.is_none() && claim.metadata.deletion_timestamp.is_none();
-    if spec.storage_class_name.as_deref() != Some(CLASS) || !unbound {
+    if class(claim).is_none() || !unbound {
         return None;
     }
     claim.annotations().get(NODE).map(String::as_str)

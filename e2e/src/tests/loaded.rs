@@ -49,8 +49,18 @@ impl Load {
 
     /// The same with a spec.
     pub async fn with(flower: &Flower, clients: u32, spec: Value) -> Result<Self> {
+        Self::extended(flower, clients, spec, "").await
+    }
+
+    /// Like [`Load::with`], with `source` appended to the application.
+    pub async fn extended(
+        flower: &Flower,
+        clients: u32,
+        spec: Value,
+        source: &str,
+    ) -> Result<Self> {
         let program = target().join("debug/flower-load");
-        let app = command(&program, &["app"]).await?;
+        let app = command(&program, &["app"]).await? + source;
         flower.apply_app(&app, spec).await?;
         flower.ready(Duration::from_secs(180)).await?;
         let url = format!("http://{}:{}", flower.service().await?, ports::CLIENT);

@@ -9,6 +9,7 @@ use crate::flavor::Flavor;
 mod admission;
 mod adoption;
 mod bad_image;
+mod capacity;
 mod cel;
 mod conditions;
 mod copied;
@@ -90,6 +91,11 @@ pub const ALL: &[Test] = &[
     watched::TEST,
     derived::REPLACED,
     derived::BUILT,
+    capacity::resize::TEST,
+    capacity::volumes::TEST,
+    capacity::catch_up::TEST,
+    capacity::compaction::TEST,
+    capacity::forecast::TEST,
     memory::TEST,
     drained::TEST,
     node_lost::A_WHILE,

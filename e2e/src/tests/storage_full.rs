@@ -14,6 +14,7 @@ use super::conditions::reported;
 use super::loaded::Load;
 use crate::cluster::Scene;
 use crate::flower::Flower;
+use crate::host::free_bytes;
 use crate::progress::{note, wait_for};
 use crate::workload::Caller;
 
@@ -62,24 +63,18 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 /// Fills a pod's volume from outside; returns the file that does.
-async fn fill(flower: &Flower, pod: &str) -> Result<PathBuf> {
+pub(super) async fn fill(flower: &Flower, pod: &str) -> Result<PathBuf> {
     let folder = flower.volume_folder(pod).await?;
-    let free = free(&folder)?;
+    let free = free_bytes(&folder)?;
     ensure!(free > LEFT, "{pod} has only {free} bytes free");
     let file = folder.join("ballast");
-    let made = std::fs::File::create(&file)?;
-    nix::fcntl::fallocate(
-        &made,
-        nix::fcntl::FallocateFlags::empty(),
-        0,
-        i64::try_from(free - LEFT)?,
-    )?;
+    let length = (free - LEFT).to_string();
+    crate::run::run(
+        "fallocate",
+        &["--length", &length, &file.display().to_string()],
+    )
+    .await?;
     Ok(file)
-}
-
-fn free(folder: &Path) -> Result<u64> {
-    let space = nix::sys::statvfs::statvfs(folder)?;
-    Ok(space.blocks_available() * space.fragment_size())
 }
 
 /// Mutations are refused for want of space, for a while, and fresh reads are answered.
@@ -116,7 +111,7 @@ async fn to_the_last_byte(flower: &Flower, load: &Load) -> Result<String> {
     let ballast = fill(flower, &pod).await?;
     let meanwhile = async {
         take_all(&ballast)?;
-        note(&format!("{pod}: {} bytes free", free(&ballast)?));
+        note(&format!("{pod}: {} bytes free", free_bytes(&ballast)?));
         load.flows().await?;
         started_again(flower, &pod).await?;
         load.flows().await

@@ -72,7 +72,7 @@ async fn install_operator(scene: &Scene, flavor: Flavor) -> Result<()> {
 
 /// Changes the operator's version, which must restart no pod.
 async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
-    let before = pod_ids(flower).await?;
+    let before = flower.incarnations().await?;
     install_operator(&flower.scene, flavor).await?;
     // A new generation that leaves the pods alone shows when this operator has reconciled.
     let policy = if flavor == Release {
@@ -85,16 +85,10 @@ async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
         .await?;
     flower.ready(LIMIT).await?;
     ensure!(
-        pod_ids(flower).await? == before,
+        flower.incarnations().await? == before,
         "the operator restarted a pod"
     );
     Ok(())
-}
-
-async fn pod_ids(flower: &Flower) -> Result<Vec<Value>> {
-    let pods = flower.pods().await?;
-    let id = |pod: &Value| json!([pod["metadata"]["uid"], pod["metadata"]["deletionTimestamp"]]);
-    Ok(pods.iter().map(id).collect())
 }
 
 async fn roll(flower: &Flower, flavor: Flavor) -> Result<()> {

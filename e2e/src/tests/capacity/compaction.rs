@@ -1,0 +1,52 @@
+//! Rolling compaction returns the space of deleted rows.
+
+use anyhow::{Result, ensure};
+use flower_api::limits::MIB;
+use serde_json::json;
+
+use super::{LIMIT, batches, event, members, start};
+use crate::cluster::Scene;
+use crate::flower::Flower;
+use crate::steady::Steady;
+use crate::tests::Test;
+
+/// The test.
+pub const TEST: Test = Test {
+    name: "compaction",
+    in_ci: false,
+    what: "after 90 % of the rows are deleted, every member compacts in turn and no call fails",
+    run: |scene| Box::pin(run(scene)),
+};
+
+async fn run(scene: Scene) -> Result<String> {
+    let flower = Flower::new(&scene, "db");
+    let storage = |enabled| json!({"storage": {"size": "1Gi", "compaction": {"enabled": enabled}}});
+    let load = start(&flower, storage(false)).await?;
+    batches(&flower, "fill", 200).await?;
+    batches(&flower, "thin", 200).await?;
+    let before = flower.wait_leader().await?.1.footprint.state_file_bytes / MIB;
+    let steady = Steady::start(&flower).await?;
+    flower.change(storage(true)).await?;
+    let compacted = members(&flower, "every member has compacted", 3, |report| {
+        report
+            .capacity
+            .as_ref()
+            .is_some_and(|now| now.compaction.last.is_some())
+    })
+    .await?;
+    event(&flower, "Compacting").await?;
+    flower.ready(LIMIT).await?;
+    let calls = steady.finish().await?;
+    let after: Vec<u64> = compacted
+        .iter()
+        .map(|report| report.footprint.state_file_bytes / MIB)
+        .collect();
+    ensure!(
+        after.iter().all(|after| after * 3 < before),
+        "{before} MiB became {after:?}"
+    );
+    Ok(format!(
+        "{before} MiB became {after:?}; {calls}; {}",
+        load.finish().await?
+    ))
+}

@@ -1,0 +1,94 @@
+//! Memory, catch-up and disk management, each under `flower-load`.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use flower_api::report::Report;
+use serde_json::{Value, json};
+
+use super::loaded::Load;
+use crate::flower::Flower;
+use crate::progress::wait_for;
+use crate::workload::Caller;
+
+pub mod catch_up;
+pub mod compaction;
+pub mod forecast;
+pub mod resize;
+pub mod volumes;
+
+const LIMIT: Duration = Duration::from_secs(180);
+
+/// Appended to the load generator's application. A batch holds about 300 kB; `add` and `ping`
+/// are the functions that [`crate::steady::Steady`] calls.
+const BULK: &str = r#"
+table("bulk", { n: t.int(), text: t.text() }, { indexes: { byN: ["n"] } });
+const batch = { args: { n: t.int() } };
+export const fill = mutation(batch, (tx, { n }) => {
+  for (const row of tx.bulk.byN.range({ n })) tx.bulk.delete(row.id);
+  for (let i = 0; i < 200; i++) tx.bulk.insert({ n, text: "x".repeat(1500) });
+});
+export const thin = mutation(batch, (tx, { n }) => {
+  let i = 0;
+  for (const row of tx.bulk.byN.range({ n })) if (i++ % 10) tx.bulk.delete(row.id);
+});
+export const add = mutation({ args: { client: t.int(), seq: t.int(), note: t.text() } },
+  (tx, { note }) => tx.bulk.insert({ n: -1, text: note }));
+export const ping = query({ args: {} }, () => "pong");
+"#;
+
+async fn start(flower: &Flower, spec: Value) -> Result<Load> {
+    Load::extended(flower, 2, spec, BULK).await
+}
+
+/// Calls `fill` or `thin` on batches `0..count`.
+async fn batches(flower: &Flower, name: &str, count: u32) -> Result<()> {
+    let caller = Caller::of_leader(flower).await?;
+    for n in 0..count {
+        let key = uuid::Uuid::now_v7().to_string();
+        wait_for("a batch is written", LIMIT, || async {
+            let answer = caller.mutate(name, &key, &json!({"n": n})).await?;
+            ensure!(answer.status == 200, "{}", answer.body);
+            Ok(())
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Waits until `count` ready members satisfy `check`, and returns their reports.
+async fn members(
+    flower: &Flower,
+    what: &str,
+    count: usize,
+    check: impl Fn(&Report) -> bool,
+) -> Result<Vec<Report>> {
+    wait_for(what, LIMIT, || async {
+        let mut reports: Vec<Report> = flower.reports().await?.into_values().collect();
+        reports.retain(|report| report.ready && check(report));
+        ensure!(reports.len() == count, "true of {} members", reports.len());
+        Ok(reports)
+    })
+    .await
+}
+
+async fn event(flower: &Flower, reason: &str) -> Result<()> {
+    wait_for(&format!("the event {reason}"), LIMIT, || async {
+        let events = flower.scene.list("Event", "").await?;
+        ensure!(
+            events.iter().any(|event| event["reason"] == reason),
+            "not published"
+        );
+        Ok(())
+    })
+    .await
+}
+
+/// Waits until the status has a field, and returns it.
+async fn status(flower: &Flower, pointer: &str) -> Result<Value> {
+    wait_for(&format!("status field {pointer}"), LIMIT, || async {
+        let found = flower.object().await?["status"].pointer(pointer).cloned();
+        found.ok_or_else(|| anyhow::anyhow!("it is absent"))
+    })
+    .await
+}

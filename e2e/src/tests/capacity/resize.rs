@@ -1,0 +1,73 @@
+//! Caches and workers follow a pod's resources.
+
+use anyhow::{Result, ensure};
+use flower_api::{limits::MIB, report::Report};
+use serde_json::{Value, json};
+
+use super::{LIMIT, event, members, start, status};
+use crate::cluster::Scene;
+use crate::flower::Flower;
+use crate::tests::Test;
+
+/// The test.
+pub const TEST: Test = Test {
+    name: "resize",
+    in_ci: true,
+    what: "memory grows in place, a pod shrunk from outside restarts itself, and workers follow the CPU limit",
+    run: |scene| Box::pin(run(scene)),
+};
+
+fn memory(mib: u64) -> Value {
+    let memory = json!({"memory": format!("{mib}Mi")});
+    json!({"requests": memory, "limits": memory})
+}
+
+fn sized_for(mib: u64) -> impl Fn(&Report) -> bool {
+    move |report| {
+        let (footprint, limit) = (&report.footprint, Some(mib * MIB));
+        footprint.limit_bytes == limit && footprint.plan.map(|plan| plan.limit_bytes) == limit
+    }
+}
+
+async fn run(scene: Scene) -> Result<String> {
+    let flower = Flower::new(&scene, "db");
+    let load = start(&flower, json!({"resources": memory(512)})).await?;
+    let pods = flower.incarnations().await?;
+
+    flower.change(json!({"resources": memory(1_024)})).await?;
+    members(&flower, "the caches grow", 3, sized_for(1_024)).await?;
+    event(&flower, "PodResized").await?;
+    flower.ready(LIMIT).await?;
+
+    let (leader, _) = flower.wait_leader().await?;
+    let patch = json!({"spec": {"containers": [{"name": "flower", "resources": memory(320)}]}});
+    let target = ["-n", &scene.namespace, "patch", "pod", &leader];
+    let change = ["--subresource=resize", "-p", &patch.to_string()];
+    scene
+        .cluster
+        .kubectl(&[&target[..], &change].concat())
+        .await?;
+    members(&flower, "the caches shrink", 1, sized_for(320)).await?;
+    ensure!(
+        flower.wait_leader().await?.0 != leader,
+        "{leader} kept its leadership"
+    );
+    ensure!(
+        flower.incarnations().await? == pods,
+        "a container was restarted"
+    );
+    let recommended = status(&flower, "/recommendedMemory").await?;
+
+    let mut smaller = memory(640);
+    (smaller["requests"]["cpu"], smaller["limits"]["cpu"]) = (json!("50m"), json!(8));
+    flower.change(json!({"resources": smaller})).await?;
+    members(&flower, "five workers run in 640 MiB", 3, |report| {
+        sized_for(640)(report) && report.capacity.as_ref().is_some_and(|now| now.workers == 5)
+    })
+    .await?;
+    flower.ready(LIMIT).await?;
+    Ok(format!(
+        "recommended {recommended}; {}",
+        load.finish().await?
+    ))
+}
