@@ -73,8 +73,8 @@ impl Cgroup {
         let groups = host.read("/proc/self/cgroup").ok()?;
         let mounts = host.read("/proc/self/mountinfo").ok()?;
         [Version::V2, Version::V1].into_iter().find_map(|version| {
-            let path = own_path(&groups, version)?;
-            let (root, mount) = memory_mount(&mounts, version)?;
+            let path = own_path(&groups, version, "memory")?;
+            let (root, mount) = controller_mount(&mounts, version, "memory")?;
             Self::walk(
                 host,
                 version,
@@ -119,6 +119,11 @@ impl Cgroup {
         self.limit
     }
 
+    /// Rereads the limit, which changes when the container is resized.
+    pub fn current_limit_bytes(&self, host: &Host) -> Option<u64> {
+        directory_limit(host, self.version, &self.dir)
+    }
+
     /// Bytes charged to it now, the kernel's file cache included.
     pub fn usage_bytes(&self, host: &Host) -> Option<u64> {
         host.number(self.dir.join(self.version.usage_file()))
@@ -145,21 +150,54 @@ pub fn memory_limit(host: &Host, cgroup: Option<&Cgroup>) -> Option<(u64, LimitS
     }
 }
 
+/// The tightest CPU quota around this process, rounded up to whole CPUs.
+pub fn cpu_limit(host: &Host) -> Option<u32> {
+    let groups = host.read("/proc/self/cgroup").ok()?;
+    let mounts = host.read("/proc/self/mountinfo").ok()?;
+    [Version::V2, Version::V1].into_iter().find_map(|version| {
+        let path = own_path(&groups, version, "cpu")?;
+        let (root, mount) = controller_mount(&mounts, version, "cpu")?;
+        let own = below_mount(host, &path, &root, &mount);
+        let dirs = own.ancestors().take_while(|dir| dir.starts_with(&mount));
+        dirs.filter_map(|dir| cpu_quota(host, version, dir)).min()
+    })
+}
+
+/// One cgroup's quota. An unlimited one (`max` or -1) does not parse.
+fn cpu_quota(host: &Host, version: Version, dir: &Path) -> Option<u32> {
+    let (quota, period): (u64, u64) = match version {
+        Version::V1 => (
+            host.number(dir.join("cpu.cfs_quota_us"))?,
+            host.number(dir.join("cpu.cfs_period_us"))?,
+        ),
+        Version::V2 => {
+            let text = host.read(dir.join("cpu.max")).ok()?;
+            let (quota, period) = text.trim().split_once(' ')?;
+            (quota.parse().ok()?, period.parse().ok()?)
+        }
+    };
+    u32::try_from(quota.div_ceil(period.max(1))).ok()
+}
+
 /// The process's path in the hierarchy: `0::/path` (v2) or `5:cpu,memory:/path` (v1).
-fn own_path(groups: &str, version: Version) -> Option<PathBuf> {
+fn own_path(groups: &str, version: Version, controller: &str) -> Option<PathBuf> {
     groups.lines().find_map(|line| {
         let mut parts = line.splitn(3, ':');
         let (id, controllers, path) = (parts.next()?, parts.next()?, parts.next()?);
         let fits = match version {
             Version::V2 => id == "0" && controllers.is_empty(),
-            Version::V1 => controllers.split(',').any(|c| c == "memory"),
+            Version::V1 => controllers.split(',').any(|c| c == controller),
         };
         fits.then(|| PathBuf::from(path))
     })
 }
 
-/// Root within the hierarchy and mount point of the memory controller.
-fn memory_mount(mounts: &str, version: Version) -> Option<(PathBuf, PathBuf)> {
+/// Root within the hierarchy and mount point of a controller.
+fn controller_mount(
+    mounts: &str,
+    version: Version,
+    controller: &str,
+) -> Option<(PathBuf, PathBuf)> {
     mounts.lines().find_map(|line| {
         let (left, right) = line.split_once(" - ")?;
         let mut words = left.split(' ').skip(3);
@@ -168,7 +206,7 @@ fn memory_mount(mounts: &str, version: Version) -> Option<(PathBuf, PathBuf)> {
         let (kind, options) = (words.next()?, words.nth(1).unwrap_or_default());
         let fits = match version {
             Version::V2 => kind == "cgroup2",
-            Version::V1 => kind == "cgroup" && options.split(',').any(|o| o == "memory"),
+            Version::V1 => kind == "cgroup" && options.split(',').any(|o| o == controller),
         };
         fits.then(|| (root.into(), mount.into()))
     })

@@ -13,6 +13,7 @@ mod bench;
 pub(crate) mod bundle;
 mod call;
 mod check;
+mod compact;
 pub(crate) mod deploy;
 mod explain;
 mod export;
@@ -107,6 +108,11 @@ enum Command {
     /// node: it takes a new cluster id, exits, and is the only member from its next start. On
     /// Kubernetes, set the flowerdb.dev/fork annotation instead.
     Fork(StatusArgs),
+    /// Schedule a compaction of a node's state file for its next start.
+    ///
+    /// Compaction returns the space of deleted rows to the file system. Restart one node at a time.
+    /// On Kubernetes, the operator does this automatically.
+    Compact(StatusArgs),
     /// Run benchmarks with `flower-bench`, which must be built from source.
     Bench(bench::BenchArgs),
     /// Print a shell completion script.
@@ -175,6 +181,7 @@ pub fn run() -> ExitCode {
         Command::Status(args) => block_on(status::status(args.at, output)),
         Command::Footprint(args) => block_on(footprint::footprint(args.at, output)),
         Command::Recover(args) => block_on(recover::recover(args, output)),
+        Command::Compact(args) => block_on(compact::compact(args.at, output)),
         Command::Fork(args) => block_on(fork::fork(args.at, output)),
         Command::PrepareStop(args) => block_on(deploy::prepare_stop(args.at, output)),
     };

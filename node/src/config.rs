@@ -176,6 +176,10 @@ pub struct Config {
     pub receipt_retention_ms: u64,
     /// JavaScript workers.
     pub workers: u32,
+    /// `workers` was not set, and follows the CPU limit.
+    pub auto_workers: bool,
+    /// Limit on outgoing snapshot transfers, in bytes per second.
+    pub snapshot_bandwidth_bytes: u64,
     /// How log lines look.
     pub log_format: LogFormat,
     /// Which log lines are written, as of `tracing_subscriber::EnvFilter`.
@@ -231,6 +235,9 @@ impl Config {
                  client, admin and peer, or FLOWER_LISTEN to 127.0.0.1 or ::1"
             ));
         }
+        let workers = read
+            .text("workers")
+            .map(|_| read.number("workers", sizing::WORKERS) as u32);
         let config = Self {
             data: read.text("data").unwrap_or_default().into(),
             name,
@@ -244,7 +251,12 @@ impl Config {
             snapshot_after_log_bytes: read
                 .bytes("snapshot-after-log-bytes", limits::SNAPSHOT_AFTER_LOG),
             receipt_retention_ms: read.number("receipt-retention-ms", limits::RECEIPT_RETENTION),
-            workers: read.number("workers", sizing::WORKERS) as u32,
+            workers: workers.unwrap_or(Workload::default().workers),
+            auto_workers: workers.is_none(),
+            snapshot_bandwidth_bytes: read.bytes(
+                "snapshot-bandwidth",
+                flower_api::capacity::SNAPSHOT_BANDWIDTH,
+            ),
             log_format: read.log_format(),
             log_filter: read.text("log").unwrap_or_default(),
             error_details: read.one_of("error-details", &["off", "on"]) == "on",

@@ -24,9 +24,9 @@ impl Meter {
         Some(kib * 1024)
     }
 
-    /// Limit of the cgroup, bytes.
+    /// Current limit of the cgroup, in bytes.
     pub fn limit_bytes(&self) -> Option<u64> {
-        self.cgroup.as_ref()?.limit_bytes()
+        self.cgroup.as_ref()?.current_limit_bytes(&self.host)
     }
 
     /// Charged to the cgroup, bytes, file cache included.

@@ -3,6 +3,7 @@
 pub mod admin_client;
 pub mod auth;
 mod builder;
+mod capacity;
 pub mod cgroup;
 pub mod cli;
 pub mod client;

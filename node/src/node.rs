@@ -176,6 +176,13 @@ async fn join(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Stage
     if open.dir.identity().cluster.is_some() {
         open = consensus::carry_out(env, &*settings.consensus.secrets, open).await?;
     }
+    if open.dir.compaction().pending {
+        let now_ms = env.clock.wall_ms();
+        let compact = move || open.compact_if_pending(now_ms).map(|()| open);
+        let done = env.run_on(LaneId::State, compact).await;
+        let done = done.map_err(|gone| Fatal::new(gone.to_string()))?;
+        open = done.map_err(|error| Fatal::new(error.to_string()))?;
+    }
     Ok(Stage::Running(start(env, settings, open).await?))
 }
 
@@ -208,6 +215,7 @@ async fn start(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Cons
         settings.client_address.clone(),
         persist(env, dir),
     );
+    me.load_compaction(identity.compaction.unwrap_or_default());
     let settings = settings.consensus.clone();
     let consensus = Consensus::open(env, settings, me, log, state, full_repairs).await?;
     consensus::tell_given_up(env, &consensus, identity.given_up);
@@ -224,6 +232,7 @@ fn persist(env: &Env, dir: DataDir) -> Persist {
                 Note::Adopted(cluster, recovery) => dir.lock().adopt(&cluster, recovery),
                 Note::Admitted => Ok(dir.lock().admit()?),
                 Note::Outlived(by) => Ok(dir.lock().outlived(by)?),
+                Note::Compact => Ok(dir.lock().schedule_compaction()?),
                 Note::WentBack(index) => Ok(dir.lock().went_back(index)?),
             };
             match env.run_on(LaneId::Files, write).await {

@@ -95,6 +95,16 @@ impl Ring {
         }
         self.bytes += written.bytes;
         self.entries.push_back(written);
+        self.trim();
+    }
+
+    /// Changes the size limit, dropping the oldest entries as needed.
+    pub fn resize(&mut self, limit: u64) {
+        self.limit = limit;
+        self.trim();
+    }
+
+    fn trim(&mut self) {
         while self.bytes > self.limit
             && let Some(old) = self.entries.pop_front()
         {

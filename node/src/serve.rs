@@ -16,7 +16,8 @@ use flower_api::{
 
 use crate::{
     auth::Tokens,
-    cgroup::{Cgroup, LimitSource, memory_limit},
+    capacity::limits::{self, Policy},
+    cgroup::{Cgroup, LimitSource, cpu_limit, memory_limit},
     cli::exit,
     config::{BadSettings, Config, Given, unknown_variables},
     env::Fatal,
@@ -57,6 +58,9 @@ impl Prepared {
             None => memory_limit(&host, cgroup.as_ref())
                 .ok_or("cannot determine this host's memory size; set FLOWER_MEMORY_LIMIT_BYTES")?,
         };
+        config.workers = Policy::of(&config)
+            .workload(limit, cpu_limit(&host))
+            .workers;
         let plan = sizing::split(limit, config.cache, config.workload())
             .map_err(|e| format!("{e} (limit taken from {limit_source})"))?;
         let tokens = match &config.auth_dir {
@@ -165,7 +169,14 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
         }
     };
     match runtime.block_on(until_stopped(prepared)) {
-        Ok(()) => {
+        Ok(Stop::Restart) => {
+            eprintln!(
+                "flower: cannot restart: {}; start the node again",
+                restart()
+            );
+            ExitCode::from(exit::FATAL)
+        }
+        Ok(Stop::Exit) => {
             tracing::info!("stopped");
             ExitCode::SUCCESS
         }
@@ -177,13 +188,32 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
     }
 }
 
-async fn until_stopped(prepared: Prepared) -> Result<(), Fatal> {
+/// The step after a clean shutdown.
+enum Stop {
+    Exit,
+    Restart,
+}
+
+/// Replaces this process with a new run of the same command, which needs no supervisor and
+/// incurs no restart back-off. Returns only on failure.
+fn restart() -> std::io::Error {
+    use std::os::unix::process::CommandExt;
+    match std::env::current_exe() {
+        Ok(program) => std::process::Command::new(program)
+            .args(std::env::args_os().skip(1))
+            .exec(),
+        Err(error) => error,
+    }
+}
+
+async fn until_stopped(prepared: Prepared) -> Result<Stop, Fatal> {
+    let policy = Policy::of(&prepared.config);
     let mut signals = Signals::new()?;
     let parts = tokio::select! {
         parts = parts(prepared, LOCK_PATIENCE) => parts?,
         name = signals.next() => {
             tracing::info!(signal = name, "stopped while waiting for the data directory lock");
-            return Ok(());
+            return Ok(Stop::Exit);
         }
     };
     let tasks = parts.env.tasks.clone();
@@ -193,19 +223,29 @@ async fn until_stopped(prepared: Prepared) -> Result<(), Fatal> {
         // Nothing was served yet, and what is on the disk is safe at any moment.
         name = signals.next() => {
             tracing::info!(signal = name, "stopped while opening the data directory");
-            return Ok(());
+            return Ok(Stop::Exit);
         }
     };
-    tokio::select! {
-        name = signals.next() => tracing::info!(signal = name, "stopping"),
+    let outgrown = async {
+        match running.service() {
+            Some(service) => limits::follow(service, &Host::default(), policy).await,
+            None => std::future::pending().await,
+        }
+    };
+    let next = tokio::select! {
+        name = signals.next() => {
+            tracing::info!(signal = name, "stopping");
+            Stop::Exit
+        }
+        () = outgrown => Stop::Restart,
         fatal = tasks.fatal() => return Err(fatal),
-    }
+    };
     tokio::select! {
-        stopped = running.stop() => stopped,
+        stopped = running.stop() => stopped.map(|()| next),
         fatal = tasks.fatal() => Err(fatal),
         name = signals.next() => {
             tracing::warn!(signal = name, "received a second stop signal; exiting immediately");
-            Ok(())
+            Ok(Stop::Exit)
         }
     }
 }

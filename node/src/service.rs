@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 
 use crate::{
     builder::Builder,
+    capacity::Sizing,
     config::{CorsOrigins, WatchLimits},
     consensus::Consensus,
     deploy::builds,
@@ -148,7 +149,7 @@ pub struct Service {
     pub(crate) exporting: Arc<Semaphore>,
     name: Arc<str>,
     meter: Arc<Meter>,
-    plan: Option<MemoryPlan>,
+    pub(crate) sizing: Arc<parking_lot::Mutex<Sizing>>,
 }
 
 impl Service {
@@ -195,12 +196,13 @@ impl Service {
             watches: Watches::start(env, consensus, &queries, settings.watches),
             queries,
             workers,
+            sizing: Arc::new(Sizing::new(plan, settings.workers).into()),
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),
             name: name.into(),
             meter: Arc::new(meter),
-            plan,
         };
+        env.tasks.spawn("usage", service.clone().sample_usage());
         let watched = service.clone();
         env.tasks
             .spawn("worker watch", async move { watched.watch_workers().await });
@@ -310,6 +312,7 @@ impl Service {
             state_checksum: consensus.state_checksum,
             footprint: self.footprint(),
             disk: self.consensus.disk(),
+            capacity: Some(self.capacity()),
         })
     }
 
@@ -346,7 +349,7 @@ impl Service {
             stored_bytes: state.totals.stored_bytes(),
             log_file_bytes: self.log_file_bytes().unwrap_or(0),
             receipts: state.receipts,
-            plan: self.plan,
+            plan: self.sizing.lock().plan,
             ..Footprint::default()
         })
     }

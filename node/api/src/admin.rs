@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    capacity::{Compact, Tune},
     ids::{ClusterId, GroupId, MemberId, Revision},
     manifest::Manifest,
     report::{BuildInfo, ConfigVersion, FailedBuildInfo, Identity, Report},
@@ -52,6 +53,12 @@ pub mod path {
     pub const RECOVER: &str = "/v1/admin/recover";
     /// Turns a copied data directory into a new cluster.
     pub const FORK: &str = "/v1/admin/fork";
+    /// Makes a lagging member catch up from a snapshot.
+    pub const CATCH_UP: &str = "/v1/admin/catch-up";
+    /// Schedules a compaction for the node's next start.
+    pub const COMPACT: &str = "/v1/admin/compact";
+    /// Changes the node's snapshot bandwidth limit.
+    pub const TUNE: &str = "/v1/admin/tune";
     /// preStop: hand over leadership, turn unready, say when it is safe to stop.
     pub const PREPARE_STOP: &str = "/v1/admin/prepare-stop";
 }
@@ -331,12 +338,28 @@ pub trait AdminApi: Send + Sync {
     async fn release_app(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError>;
     /// Makes a bundle active.
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError>;
-    /// Turns a copied data directory into a new cluster. The default keeps implementations
-    /// without this call compiling, and reports that they lack it.
+    /// Turns a copied data directory into a new cluster.
     async fn fork(&self, at: &Endpoint, _call: &Fork) -> Result<Done, AdminError> {
-        Err(AdminError::Unreachable {
-            endpoint: at.0.clone(),
-            why: "this admin client does not support forking".to_owned(),
-        })
+        Err(unsupported(at, path::FORK))
+    }
+    /// Makes the lagging `call.member` catch up from a snapshot.
+    async fn catch_up(&self, at: &Endpoint, _call: &OfMember) -> Result<Done, AdminError> {
+        Err(unsupported(at, path::CATCH_UP))
+    }
+    /// Schedules a compaction for the node's next start.
+    async fn compact(&self, at: &Endpoint, _call: &Compact) -> Result<Done, AdminError> {
+        Err(unsupported(at, path::COMPACT))
+    }
+    /// Changes the node's snapshot bandwidth limit until it restarts.
+    async fn tune(&self, at: &Endpoint, _call: &Tune) -> Result<Done, AdminError> {
+        Err(unsupported(at, path::TUNE))
+    }
+}
+
+/// The default for calls added to [`AdminApi`] later, so that existing implementations compile.
+fn unsupported(at: &Endpoint, path: &str) -> AdminError {
+    AdminError::Unreachable {
+        endpoint: at.0.clone(),
+        why: format!("this admin client does not support {path}"),
     }
 }

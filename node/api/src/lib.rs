@@ -2,6 +2,7 @@
 //! split of memory, limits and manifests. No I/O and no tokio here.
 
 pub mod admin;
+pub mod capacity;
 pub mod explain;
 pub mod export;
 pub mod ids;

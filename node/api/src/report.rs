@@ -365,6 +365,9 @@ pub struct Report {
     pub footprint: Footprint,
     /// Free space.
     pub disk: Disk,
+    /// Sizing, forecast and compaction; absent from nodes that predate them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub capacity: Option<crate::capacity::Capacity>,
 }
 
 impl Report {
@@ -392,6 +395,7 @@ impl Report {
             state_checksum: String::new(),
             footprint: Footprint::default(),
             disk: Disk::default(),
+            capacity: None,
         }
     }
 }

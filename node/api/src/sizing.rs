@@ -271,6 +271,34 @@ pub fn split(limit: u64, policy: CachePolicy, load: Workload) -> Result<MemoryPl
     })
 }
 
+/// Splits a new limit for a running node, whose page cache and workers cannot change. The value
+/// caches absorb the difference; `None` if too little is left for them.
+pub fn resplit(
+    running: &MemoryPlan,
+    limit: u64,
+    policy: CachePolicy,
+    load: Workload,
+) -> Option<MemoryPlan> {
+    let fresh = split(limit, policy, load).ok()?;
+    if fresh.page_cache_bytes == running.page_cache_bytes {
+        return Some(fresh);
+    }
+    let caches = fresh.page_cache_bytes
+        + fresh.value_cache_bytes
+        + fresh.recent_bytes
+        + fresh.query_cache_bytes;
+    let rest = caches.checked_sub(running.page_cache_bytes)?;
+    let values = rest.checked_sub(on_top(load, 0, false))?;
+    let (recent_bytes, query_cache_bytes) = shares(load, values);
+    (values >= VALUE_CACHE_MIN_BYTES).then(|| MemoryPlan {
+        page_cache_bytes: running.page_cache_bytes,
+        value_cache_bytes: rest - recent_bytes - query_cache_bytes,
+        recent_bytes,
+        query_cache_bytes,
+        ..fresh
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

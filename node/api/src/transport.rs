@@ -9,6 +9,7 @@ use crate::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, path,
     },
+    capacity::{Compact, Tune},
     report::{Identity, Report},
     wire::Problem,
 };
@@ -189,6 +190,15 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
     }
     async fn fork(&self, at: &Endpoint, call: &Fork) -> Result<Done, AdminError> {
         tell(self, at, path::FORK, Patience::Change, call).await
+    }
+    async fn catch_up(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
+        tell(self, at, path::CATCH_UP, Patience::Change, call).await
+    }
+    async fn compact(&self, at: &Endpoint, call: &Compact) -> Result<Done, AdminError> {
+        tell(self, at, path::COMPACT, Patience::Change, call).await
+    }
+    async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
+        tell(self, at, path::TUNE, Patience::Change, call).await
     }
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         tell(self, at, path::DEPLOY, Patience::Long, call).await

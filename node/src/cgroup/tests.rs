@@ -184,3 +184,26 @@ fn a_limit_above_the_hosts_memory_is_the_hosts_memory() {
         Some((MIB, LimitSource::Host))
     );
 }
+
+#[test]
+fn the_cpu_limit_is_the_tightest_quota_rounded_up() {
+    for (v2, v1, expected) in [
+        ("max 100000", "-1", None),
+        ("250000 100000", "250000", Some(3)),
+    ] {
+        for (groups, mounts) in [
+            ("0::/pod/own", V2_MOUNT),
+            ("3:cpu,cpuacct:/", V1_HOST_MOUNT),
+        ] {
+            let (_dir, host) = host(&[
+                ("/proc/self/cgroup", groups),
+                ("/proc/self/mountinfo", mounts),
+                ("/sys/fs/cgroup/pod/cpu.max", v2),
+                ("/sys/fs/cgroup/pod/own/cpu.max", "max 100000"),
+                ("/sys/fs/cgroup/cpu,cpuacct/cpu.cfs_quota_us", v1),
+                ("/sys/fs/cgroup/cpu,cpuacct/cpu.cfs_period_us", "100000"),
+            ]);
+            assert_eq!(cpu_limit(&host), expected, "{groups}");
+        }
+    }
+}

@@ -14,7 +14,9 @@ pub(super) async fn footprint(at: AdminTarget, output: Output) -> Result<(), Fai
     let (client, at) = at.client()?;
     let report = showing("querying the node", client.report(&at)).await?;
     match output {
-        Output::Json => print::json(&json!({ "footprint": report.footprint, "disk": report.disk })),
+        Output::Json => print::json(
+            &json!({ "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity }),
+        ),
         Output::Text => {
             print::line(text(&report));
             Ok(())
@@ -79,7 +81,25 @@ fn text(report: &Report) -> String {
         "\n\n{}",
         print::table(&["DISK", "CURRENT"], rows.into(), 1).trim_fmt()
     );
-    text + &ratios(now)
+    text + &ratios(now) + &outlook(report)
+}
+
+/// The disk forecast and the memory recommendation, once the node has them.
+fn outlook(report: &Report) -> String {
+    let capacity = report.capacity.clone().unwrap_or_default();
+    let disk = capacity
+        .forecast
+        .map(|forecast| match forecast.seconds_until_full {
+            Some(seconds) => format!(
+                "\nThe volume is forecast to be full in {:.1} days.",
+                seconds as f64 / 86_400.0
+            ),
+            None => "\nThe volume is not filling up.".to_owned(),
+        });
+    let memory = capacity
+        .recommended_memory_bytes
+        .map(|bytes| format!("\nRecommended memory limit: {}.", print::bytes(bytes)));
+    disk.into_iter().chain(memory).collect()
 }
 
 fn ratios(now: &Footprint) -> String {

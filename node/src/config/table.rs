@@ -139,6 +139,12 @@ pub const SETTINGS: &[Setting] = &[
         "Compact the Raft log after it has grown by this many bytes",
     ),
     setting(
+        "snapshot-bandwidth",
+        "BYTES",
+        "256Mi",
+        "Limit on outgoing snapshot transfers, per second",
+    ),
+    setting(
         "receipt-retention-ms",
         "MILLISECONDS",
         "86400000",
@@ -147,8 +153,9 @@ pub const SETTINGS: &[Setting] = &[
     setting(
         "workers",
         "NUMBER",
-        "3",
-        "Number of JavaScript worker threads",
+        "",
+        "Number of JavaScript worker threads; defaults to the CPU limit plus one, as far as their \
+         heaps fit in a quarter of the memory limit, and to at least 3",
     ),
     setting(
         "recent-writes-bytes",

@@ -11,7 +11,7 @@ use std::{
 };
 
 use arc_swap::ArcSwapOption;
-use flower_api::{ClusterId, GroupId, MemberId, report::Recovery};
+use flower_api::{ClusterId, GroupId, MemberId, capacity::Compaction, report::Recovery};
 use flower_store::sabotage::{Break, is_broken};
 use tokio::sync::Mutex;
 
@@ -32,6 +32,8 @@ pub enum Note {
     Outlived(Recovery),
     /// The log that it had told to have up to this index is no longer there.
     WentBack(u64),
+    /// The next start compacts the state file.
+    Compact,
 }
 
 /// Makes a note durable in the data directory.
@@ -54,6 +56,7 @@ pub struct Me {
     pub client_address: String,
     life: ArcSwapOption<Life>,
     admitted: AtomicBool,
+    compaction: parking_lot::Mutex<Compaction>,
     persist: Persist,
     adopting: Mutex<()>,
 }
@@ -76,6 +79,7 @@ impl Me {
             client_address,
             life: ArcSwapOption::from_pointee(life),
             admitted: AtomicBool::new(admitted),
+            compaction: parking_lot::Mutex::default(),
             persist,
             adopting: Mutex::new(()),
         })
@@ -148,6 +152,23 @@ impl Me {
     pub(crate) async fn went_back(&self, acknowledged: u64) -> io::Result<()> {
         let _alone = self.adopting.lock().await;
         (self.persist)(Note::WentBack(acknowledged)).await
+    }
+
+    /// The scheduled and the latest compaction.
+    pub(crate) fn compaction(&self) -> Compaction {
+        self.compaction.lock().clone()
+    }
+
+    /// Sets the compaction state that was read from the directory.
+    pub(crate) fn load_compaction(&self, stored: Compaction) {
+        *self.compaction.lock() = stored;
+    }
+
+    /// Durably schedules a compaction for the next start.
+    pub(crate) async fn schedule_compaction(&self) -> io::Result<()> {
+        (self.persist)(Note::Compact).await?;
+        self.compaction.lock().pending = true;
+        Ok(())
     }
 
     /// Whether a peer that has proved the secret may talk to this node; a pure decision but

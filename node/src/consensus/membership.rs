@@ -247,7 +247,7 @@ impl Consensus {
     }
 
     /// The library's metrics, if this node leads.
-    fn leading(&self) -> Result<RaftMetrics<Types>, Problem> {
+    pub(super) fn leading(&self) -> Result<RaftMetrics<Types>, Problem> {
         let metrics = self.metrics();
         if metrics.state == ServerState::Leader {
             return Ok(metrics);
@@ -322,7 +322,7 @@ impl Consensus {
         }
     }
 
-    fn done(&self) -> Done {
+    pub(super) fn done(&self) -> Done {
         Done {
             configuration: configuration(&self.metrics()).map(|c| c.version),
         }

@@ -4,6 +4,7 @@
 
 mod addresses;
 mod asking;
+mod catch_up;
 mod contact;
 mod copy;
 mod fence;
@@ -139,6 +140,7 @@ impl Consensus {
         let links = Links::new(env, me.clone(), settings.secrets.clone());
         let space = Space::watch(env).await;
         let outgoing = Arc::new(Outgoing::new(&space));
+        outgoing.set_bandwidth(settings.snapshot_bandwidth_bytes);
         let config = settings.timing.config(&me)?;
         let network = peers::Network {
             links: links.clone(),
@@ -268,6 +270,11 @@ impl Consensus {
     /// Sizes and counters of the state.
     pub fn state_stats(&self) -> StateStats {
         self.0.state.stats()
+    }
+
+    /// Resizes the value cache.
+    pub async fn resize_value_cache(&self, bytes: u64) {
+        self.0.state.resize_value_cache(bytes).await;
     }
 
     /// Sizes of the log.

@@ -24,6 +24,8 @@ pub struct ConsensusSettings {
     pub timing: Timing,
     /// Announce a snapshot and purge the log after so many bytes of log.
     pub snapshot_after_log_bytes: u64,
+    /// Limit on outgoing snapshot transfers, in bytes per second.
+    pub snapshot_bandwidth_bytes: u64,
     /// A checkpoint after so many applied bytes …
     pub checkpoint_bytes: u64,
     /// … or so long after something was applied.
@@ -42,6 +44,7 @@ impl ConsensusSettings {
             secrets,
             timing: Timing::default(),
             snapshot_after_log_bytes: limits::SNAPSHOT_AFTER_LOG_BYTES,
+            snapshot_bandwidth_bytes: flower_api::capacity::SNAPSHOT_BANDWIDTH_BYTES,
             checkpoint_bytes: limits::CHECKPOINT_BYTES,
             checkpoint_every: Duration::from_millis(limits::CHECKPOINT_MS),
             recent_bytes: limits::RECENT_BYTES,

@@ -13,8 +13,7 @@ use std::{
 
 use flower_api::Revision;
 use flower_store::{
-    Checkpointed, ImageError, ImageReader, LogPosition, Payload, Received, Receiving, State,
-    StateStats, StateView, Verified, Views,
+    Checkpointed, LogPosition, Payload, State, StateStats, StateView, Verified, Views,
     sabotage::{Break, is_broken},
 };
 use futures::{Stream, StreamExt};
@@ -187,6 +186,16 @@ impl StateStore {
             }
             None => self.0.stats.lock().clone(),
         }
+    }
+
+    /// Resizes the value cache on the state thread.
+    pub(crate) async fn resize_value_cache(&self, bytes: u64) {
+        let resize = move |shared: &Shared| {
+            shared.state.lock().resize_value_cache(bytes);
+            Ok(())
+        };
+        // A failure has already stopped the node.
+        let _ = self.on_lane(resize).await;
     }
 
     /// Age of the oldest view that is still held, milliseconds.
@@ -386,7 +395,9 @@ impl RaftStateMachine<Types> for StateStore {
             .on_lane(move |shared| {
                 let (verified, _one) = match image {
                     Image::Incoming(verified, one) => (verified, Some(one)),
-                    Image::Outgoing(view) => (copy(view, disk)?, None),
+                    Image::Outgoing(view) => {
+                        (Verified::copy_of(view, disk, IMAGE_CACHE_BYTES)?, None)
+                    }
                 };
                 let mut state = shared.state.lock();
                 let made = verified.install(&mut state)?;
@@ -416,22 +427,6 @@ impl RaftStateMachine<Types> for StateStore {
 
 /// Page cache while an image is written.
 pub(crate) const IMAGE_CACHE_BYTES: u64 = 16 << 20;
-
-/// Another state's view, taken over the way of an image.
-fn copy(
-    view: Arc<StateView>,
-    disk: Arc<dyn flower_store::Disk>,
-) -> Result<Box<Verified>, flower_store::Fatal> {
-    let refused = |e: ImageError| flower_store::Fatal::new(format!("cannot copy the state: {e}"));
-    let mut receiving = Receiving::start(disk, IMAGE_CACHE_BYTES)?;
-    for frame in ImageReader::new(view) {
-        match receiving.accept(&frame?).map_err(refused)? {
-            Received::More(more) => receiving = *more,
-            Received::Whole(verified) => return Ok(verified),
-        }
-    }
-    Err(flower_store::Fatal::new("the snapshot is incomplete"))
-}
 
 impl RaftSnapshotBuilder<Types> for StateStore {
     type SnapshotData = Image;

@@ -12,7 +12,11 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_api::{MemberId, report::ImageProgress};
+use flower_api::{
+    MemberId,
+    capacity::{SNAPSHOT_BANDWIDTH, SNAPSHOT_BANDWIDTH_BYTES},
+    report::ImageProgress,
+};
 use flower_store::{ImageReader, StateView};
 use parking_lot::Mutex;
 use tokio::{
@@ -26,12 +30,14 @@ use super::{
     types::{WireVote, decode, encode},
     wire::{ImageAnswer, ImageStart, SMALL_FRAME, read_frame, write_frame},
 };
-use crate::env::{Env, LaneId};
+use crate::env::{Env, LaneId, Mono};
 
 /// A frame that takes longer to be taken ends the transfer.
 pub(crate) const FRAME_LIMIT: Duration = Duration::from_secs(15);
 /// Frames sent ahead of their acknowledgement.
 const WINDOW: usize = 4;
+/// How far a transfer may run ahead of its bandwidth limit; avoids sleeps below timer resolution.
+const BURST: Duration = Duration::from_millis(20);
 
 /// Images that this node sends.
 pub(crate) struct Outgoing {
@@ -44,12 +50,18 @@ pub(crate) struct Outgoing {
     /// First index of the log that is kept for others.
     kept_from: AtomicU64,
     space: Space,
+    /// Bytes per second.
+    bandwidth: AtomicU64,
+    /// Start of the current transfer.
+    begun: Mutex<Mono>,
 }
 
 impl Outgoing {
     pub(crate) fn new(space: &Space) -> Self {
         Self {
             space: space.clone(),
+            bandwidth: AtomicU64::new(SNAPSHOT_BANDWIDTH_BYTES),
+            begun: Mutex::default(),
             one: Semaphore::new(1),
             current: Mutex::new(None),
             delivered: Mutex::new(None),
@@ -59,7 +71,29 @@ impl Outgoing {
         }
     }
 
-    /// The image on its way now.
+    pub(crate) fn bandwidth(&self) -> u64 {
+        self.bandwidth.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_bandwidth(&self, bytes_per_second: u64) {
+        // Any slower, and the receiver would time out between frames.
+        let bytes = bytes_per_second.max(*SNAPSHOT_BANDWIDTH.start());
+        self.bandwidth.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Time left for the current transfer at its average rate so far.
+    pub(crate) fn seconds_left(&self, now: Mono) -> Option<u64> {
+        let (_, progress) = self
+            .current()
+            .filter(|(_, progress)| progress.sent_bytes > 0)?;
+        let elapsed = now - *self.begun.lock();
+        let rate =
+            (progress.sent_bytes as f64 / elapsed.as_secs_f64()).min(self.bandwidth() as f64);
+        let left = progress.total_bytes.saturating_sub(progress.sent_bytes);
+        Some((left as f64 / rate).ceil() as u64)
+    }
+
+    /// The snapshot that is being sent.
     pub(crate) fn current(&self) -> Option<(MemberId, ImageProgress)> {
         *self.current.lock()
     }
@@ -123,6 +157,7 @@ pub(crate) async fn send(
     }
     let hold = outgoing.space.hold();
     let begun = links.env().clock.mono();
+    *outgoing.begun.lock() = begun;
     let total_bytes = view.totals().stored_bytes();
     *outgoing.current.lock() = Some((
         member,
@@ -142,11 +177,7 @@ pub(crate) async fn send(
     let frames = read_image(links.env(), view);
     let taken = Semaphore::new(WINDOW);
     let env = links.env();
-    let writing = write_image(env, &mut write, start, frames, &taken, |bytes| {
-        if let Some((_, progress)) = &mut *outgoing.current.lock() {
-            progress.sent_bytes += bytes;
-        }
-    });
+    let writing = write_image(env, &mut write, start, frames, &taken, outgoing);
     let done = tokio::select! {
         // Answers first: a refusal explains why writing failed.
         biased;
@@ -169,16 +200,17 @@ pub(crate) async fn send(
     }
 }
 
-/// Writes until all is written, then waits for ever; returns why it could not.
+/// Writes the frames within the bandwidth limit. Returns only on failure, with the cause.
 async fn write_image(
     env: &Env,
     write: &mut WriteHalf<Stream>,
     start: Bytes,
     mut frames: mpsc::Receiver<Result<Bytes, String>>,
     taken: &Semaphore,
-    progress: impl Fn(u64),
+    outgoing: &Outgoing,
 ) -> String {
     let mut number = 0;
+    let mut due = env.clock.mono();
     let mut next = Some(Ok(start));
     while let Some(frame) = next {
         let frame = match frame {
@@ -194,9 +226,18 @@ async fn write_image(
             .within(FRAME_LIMIT, write_frame(write, number, &frame))
             .await
         {
-            Some(Ok(())) => progress(frame.len() as u64),
+            Some(Ok(())) => {}
             Some(Err(error)) => return error.to_string(),
             None => return format!("the peer did not accept a frame within {FRAME_LIMIT:?}"),
+        }
+        if let Some((_, progress)) = &mut *outgoing.current.lock() {
+            progress.sent_bytes += frame.len() as u64;
+        }
+        let now = env.clock.mono();
+        let cost = frame.len() as f64 / outgoing.bandwidth() as f64;
+        due = due.max(now) + Duration::from_secs_f64(cost);
+        if due - now > BURST {
+            env.sleep(due - now - BURST).await;
         }
         number += 1;
         next = frames.recv().await;

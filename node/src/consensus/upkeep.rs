@@ -25,7 +25,7 @@ const KEEP_ENTRIES: u64 = 16;
 /// Of the log's bytes, this part is kept likewise.
 const KEEP_PART: u64 = 4;
 /// A follower that answered this recently is waited for, within bounds.
-const RECENT: Duration = Duration::from_secs(5);
+pub(super) const RECENT: Duration = Duration::from_secs(5);
 /// … until the log is this many times larger than it should be.
 const PATIENCE: u64 = 4;
 /// An image, and then its receiver, are waited for until the log is this many times larger …
@@ -162,23 +162,7 @@ impl Purge {
     }
 
     async fn once(&self) {
-        let Some(applied) = self.state.view().applied() else {
-            return;
-        };
-        if self.raft.trigger().snapshot().await.is_err() {
-            return;
-        }
-        let mut progress = self.raft.metrics();
-        let announced = async {
-            loop {
-                let snapshot = progress.borrow_watched().snapshot.map(|id| id.index);
-                if snapshot >= Some(applied.index) || progress.changed().await.is_err() {
-                    return;
-                }
-            }
-        };
-        if self.env.within(SNAPSHOT_LIMIT, announced).await.is_none() {
-            tracing::warn!("setting the log compaction point timed out; will retry");
+        if !set_compaction_point(&self.env, &self.raft, &self.state).await {
             return;
         }
         let bounds = self.log.reader().bounds();
@@ -214,6 +198,30 @@ impl Purge {
             }
         }
     }
+}
+
+/// Checkpoints the state and tells openraft that the applied log may be purged; false on failure.
+pub(super) async fn set_compaction_point(env: &Env, raft: &Raft, state: &StateStore) -> bool {
+    let Some(applied) = state.view().applied() else {
+        return false;
+    };
+    if raft.trigger().snapshot().await.is_err() {
+        return false;
+    }
+    let mut progress = raft.metrics();
+    let announced = async {
+        loop {
+            let snapshot = progress.borrow_watched().snapshot.map(|id| id.index);
+            if snapshot >= Some(applied.index) || progress.changed().await.is_err() {
+                return;
+            }
+        }
+    };
+    let done = env.within(SNAPSHOT_LIMIT, announced).await.is_some();
+    if !done {
+        tracing::warn!("setting the log compaction point timed out; will retry");
+    }
+    done
 }
 
 /// The members that answered recently, and up to where each is known to have the log.

@@ -23,7 +23,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     Front, Stage, Verdict,
     body::{self, Bound},
-    explain, exports, fork,
+    capacity, explain, exports, fork,
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{auth::Api, env::Mono, route::Origin, service::Service};
@@ -63,6 +63,9 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::CHECKPOINT, post(checkpoint))
         .route(path::RECOVERY, get(recovery))
         .route(path::RECOVER, post(recover))
+        .route(path::CATCH_UP, post(capacity::catch_up))
+        .route(path::COMPACT, post(capacity::compact))
+        .route(path::TUNE, post(capacity::tune))
         .route(path::FORK, post(fork::fork))
         .route(path::PREPARE_STOP, post(prepare_stop))
         .fallback(nothing)
@@ -387,6 +390,6 @@ async fn prepare_stop(State(front): State<Front>, request: Request) -> Response 
     .await
 }
 
-fn internal(detail: impl Into<String>) -> Problem {
+pub(super) fn internal(detail: impl Into<String>) -> Problem {
     Problem::new(500, code::INTERNAL, "Internal error", detail)
 }

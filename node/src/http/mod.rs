@@ -6,6 +6,7 @@ mod admin;
 mod args;
 mod body;
 mod calls;
+mod capacity;
 mod cors;
 mod explain;
 mod exports;

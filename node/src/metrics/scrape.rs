@@ -71,6 +71,7 @@ pub(super) fn gather(report: &Report, observed: &Observed) -> Vec<MetricFamily> 
     raft(&mut scrape, report);
     memory(&mut scrape, report, observed);
     stored(&mut scrape, report, observed);
+    capacity(&mut scrape, report);
     let build = report.deployment.as_ref().and_then(|d| d.build.as_ref());
     let (done, total) = build.map_or((0, 0), |build| (build.done, build.total));
     scrape.number("flower_build_rows", done);
@@ -82,6 +83,41 @@ pub(super) fn gather(report: &Report, observed: &Observed) -> Vec<MetricFamily> 
         scrape.set("flower_view_oldest_age_seconds", &[], seconds);
     }
     scrape.0.into_values().collect()
+}
+
+fn capacity(scrape: &mut Scrape, report: &Report) {
+    let Some(capacity) = &report.capacity else {
+        return;
+    };
+    if let Some(forecast) = capacity.forecast {
+        let growth = forecast.growth_bytes_per_day as f64 / 86_400.0;
+        scrape.set("flower_disk_growth_bytes_per_second", &[], growth);
+        scrape.known(
+            "flower_disk_until_full_seconds",
+            forecast.seconds_until_full,
+        );
+    }
+    scrape.known(
+        "flower_recommended_memory_bytes",
+        capacity.recommended_memory_bytes,
+    );
+    scrape.number("flower_workers", capacity.workers.into());
+    scrape.number(
+        "flower_snapshot_bandwidth_bytes",
+        capacity.snapshot_bandwidth_bytes,
+    );
+    let transfer = report.followers.iter().find_map(|follower| follower.image);
+    let sent = transfer.map_or(0.0, |at| {
+        at.sent_bytes as f64 / at.total_bytes.max(1) as f64
+    });
+    scrape.set("flower_snapshot_progress_ratio", &[], sent.min(1.0));
+    scrape.number(
+        "flower_snapshot_remaining_seconds",
+        capacity.snapshot_seconds_left.unwrap_or(0),
+    );
+    let last = capacity.compaction.last.as_ref();
+    let reclaimed = last.map_or(0, |last| last.before_bytes.saturating_sub(last.after_bytes));
+    scrape.number("flower_compaction_reclaimed_bytes", reclaimed);
 }
 
 fn raft(scrape: &mut Scrape, report: &Report) {

@@ -328,6 +328,42 @@ pub const METRICS: &[Metric] = &[
         "Free space below which mutations are rejected.",
     ),
     gauge(
+        "flower_disk_growth_bytes_per_second",
+        &[],
+        "Measured growth of the used space on the data volume.",
+    ),
+    gauge(
+        "flower_disk_until_full_seconds",
+        &[],
+        "Forecast time until mutations are rejected; absent if the volume is not filling up.",
+    ),
+    gauge(
+        "flower_recommended_memory_bytes",
+        &[],
+        "Memory limit suggested by the cache hit rate.",
+    ),
+    gauge("flower_workers", &[], "Number of JavaScript workers."),
+    gauge(
+        "flower_snapshot_bandwidth_bytes",
+        &[],
+        "Limit on outgoing snapshot transfers, per second.",
+    ),
+    gauge(
+        "flower_snapshot_progress_ratio",
+        &[],
+        "Fraction sent of the outgoing snapshot; 0 when there is no transfer.",
+    ),
+    gauge(
+        "flower_snapshot_remaining_seconds",
+        &[],
+        "Estimated time left for the outgoing snapshot; 0 when there is no transfer.",
+    ),
+    gauge(
+        "flower_compaction_reclaimed_bytes",
+        &[],
+        "Reduction of the state file by the last compaction.",
+    ),
+    gauge(
         "flower_build_rows",
         &[],
         "Rows and cells processed by the current build (backfill); 0 if none is running.",

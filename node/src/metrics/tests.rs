@@ -84,6 +84,7 @@ fn report() -> Report {
         images_received: 0,
         replayed_entries: 0,
         full_repairs: 0,
+        capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {
             resident_bytes: Some(100),
@@ -99,6 +100,18 @@ fn report() -> Report {
             free_bytes: 5,
             reserve_bytes: 1,
         },
+    }
+}
+
+fn capacity() -> flower_api::capacity::Capacity {
+    flower_api::capacity::Capacity {
+        recommended_memory_bytes: Some(300),
+        forecast: Some(flower_api::capacity::Forecast {
+            growth_bytes_per_day: 43_200,
+            seconds_until_full: Some(8),
+            measured_seconds: 60,
+        }),
+        ..Default::default()
     }
 }
 
@@ -240,6 +253,8 @@ fn values_are_those_of_the_report() {
     for line in [
         "flower_follower_lag_entries{member=\"0000000000000002\"} 5",
         "flower_voters 2",
+        "flower_disk_growth_bytes_per_second 0.5",
+        "flower_disk_until_full_seconds 8",
         "flower_resident_per_stored_ratio 2",
         "flower_file_per_stored_ratio 1.5",
         "flower_page_cache_evictions_total{file=\"raft\"} 4",

@@ -215,6 +215,13 @@ impl Board {
         }
     }
 
+    /// Resizes the query cache.
+    pub fn resize_cache(&mut self, bytes: u64) {
+        for gone in self.cache.resize(bytes) {
+            self.hub.forget(&gone);
+        }
+    }
+
     /// A watch is to be woken when it has news.
     pub fn wakes(&mut self, number: Number, waker: Arc<tokio::sync::Notify>) {
         self.wakers.insert(number, waker);

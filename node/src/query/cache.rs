@@ -173,6 +173,12 @@ impl Cache {
         self.make_room()
     }
 
+    /// Changes the size limit. Returns the queries that were evicted entirely.
+    pub fn resize(&mut self, limit: u64) -> Vec<Key> {
+        self.limit = limit;
+        self.make_room()
+    }
+
     fn make_room(&mut self) -> Vec<Key> {
         let mut gone = Vec::new();
         while self.stats.bytes > self.limit

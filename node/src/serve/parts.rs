@@ -94,6 +94,7 @@ pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Part
         consensus: ConsensusSettings {
             advertise: Some(config.advertise.clone()),
             snapshot_after_log_bytes: config.snapshot_after_log_bytes,
+            snapshot_bandwidth_bytes: config.snapshot_bandwidth_bytes,
             recent_bytes: plan.recent_bytes,
             ..ConsensusSettings::new(at(config.ports.peer), tokens.clone())
         },

@@ -9,7 +9,7 @@ use std::{
     sync::Arc,
 };
 
-use flower_api::{ClusterId, GroupId, MemberId, report::Recovery};
+use flower_api::{ClusterId, GroupId, MemberId, capacity::Compaction, report::Recovery};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -59,6 +59,9 @@ pub struct Identity {
     /// The source's cluster id, from the start of a fork until the new address is recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forked_from: Option<ClusterId>,
+    /// The scheduled and the latest compaction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compaction: Option<Compaction>,
 }
 
 /// What is wrong with a member whose log went back behind what it had told to have.
@@ -246,6 +249,7 @@ impl DataDir {
                 went_back: None,
                 advertised: None,
                 forked_from: None,
+                compaction: None,
             },
         };
         dir.save(&dir.identity).map_err(|e| OpenError::Io {
@@ -442,6 +446,29 @@ impl DataDir {
             cluster: Some(cluster.clone()),
             recovery: None,
             given_up: BTreeMap::new(),
+            ..self.identity.clone()
+        })
+    }
+
+    /// The scheduled and the latest compaction.
+    pub fn compaction(&self) -> Compaction {
+        self.identity.compaction.clone().unwrap_or_default()
+    }
+
+    /// Durably schedules a compaction; see [`OpenDir::compact_if_pending`].
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub fn schedule_compaction(&mut self) -> Result<(), Fatal> {
+        self.set_compaction(Compaction {
+            pending: true,
+            ..self.compaction()
+        })
+    }
+
+    pub(crate) fn set_compaction(&mut self, compaction: Compaction) -> Result<(), Fatal> {
+        self.replace(Identity {
+            compaction: Some(compaction),
             ..self.identity.clone()
         })
     }

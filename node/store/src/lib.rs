@@ -4,6 +4,7 @@
 //! log). No clock, no tokio, no openraft here.
 
 mod backend;
+pub mod compaction;
 #[cfg(feature = "sim")]
 pub mod contract;
 pub mod data_dir;

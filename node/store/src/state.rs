@@ -297,6 +297,12 @@ impl State {
         Ok(Checkpointed(self.durable))
     }
 
+    /// Resizes the value cache, and the one that replaces it when a snapshot is installed.
+    pub fn resize_value_cache(&mut self, bytes: u64) {
+        self.value_cache_bytes = bytes;
+        self.cache.resize(bytes);
+    }
+
     /// Page counts of a small file.
     fn measure(&self) -> Option<Measured> {
         let file_bytes = self.disk.len(FILE).ok()??;

@@ -78,6 +78,13 @@ impl ValueCache {
         }
     }
 
+    /// Changes the capacity, evicting as needed. A disabled cache stays disabled.
+    pub(crate) fn resize(&self, capacity: u64) {
+        if let Some(entries) = &self.entries {
+            entries.set_capacity(capacity);
+        }
+    }
+
     /// Whether values of `space` are kept. Index entries and receipts are read once or in runs.
     pub(crate) fn keeps(&self, space: Space) -> bool {
         self.entries.is_some()

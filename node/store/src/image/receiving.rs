@@ -9,8 +9,8 @@ use redb::{Durability, WriteTransaction};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{
-    FORMAT, HEADER, Header, ImageError, MAGIC, PIECE, RUN, TRAILER, Trailer, decoded, open_frame,
-    refused,
+    FORMAT, HEADER, Header, ImageError, ImageReader, MAGIC, PIECE, RUN, TRAILER, Trailer, decoded,
+    open_frame, refused,
 };
 use crate::{
     backend::{self, OpenFile},
@@ -19,7 +19,7 @@ use crate::{
     record::LogPosition,
     state::{self, Checkpointed, State},
     tables,
-    view::{Standing, Totals},
+    view::{Standing, StateView, Totals},
 };
 
 const FILE: FileName = FileName::Incoming;
@@ -274,6 +274,26 @@ impl Receiving {
 }
 
 impl Verified {
+    /// Writes a snapshot of `view` to `disk`, ready to be installed there.
+    ///
+    /// # Errors
+    /// When reading or writing fails. No partial file remains.
+    pub fn copy_of(
+        view: Arc<StateView>,
+        disk: Arc<dyn Disk>,
+        cache_bytes: u64,
+    ) -> Result<Box<Self>, Fatal> {
+        let failed = |e: ImageError| Fatal::new(format!("cannot copy the state: {e}"));
+        let mut receiving = Receiving::start(disk, cache_bytes)?;
+        for frame in ImageReader::new(view) {
+            match receiving.accept(&frame?).map_err(failed)? {
+                Received::More(more) => receiving = *more,
+                Received::Whole(verified) => return Ok(verified),
+            }
+        }
+        Err(Fatal::new("the snapshot is incomplete"))
+    }
+
     /// Position up to which the image goes.
     pub fn applied(&self) -> Option<LogPosition> {
         self.receiving.header.as_ref().and_then(|h| h.applied)
@@ -292,10 +312,25 @@ impl Verified {
     ///
     /// # Errors
     /// When the disk fails; the state is not to be used afterwards.
-    pub fn install(mut self, state: &mut State) -> Result<Checkpointed, Fatal> {
+    pub fn install(self, state: &mut State) -> Result<Checkpointed, Fatal> {
+        let (images, installed) = (state.view().images_received() + 1, self.applied());
+        self.replace(state, images, installed)
+    }
+
+    /// Installs a copy of the state itself, which does not count as a received snapshot.
+    pub(crate) fn install_compacted(self, state: &mut State) -> Result<Checkpointed, Fatal> {
+        let view = state.view();
+        self.replace(state, view.images_received(), view.installed())
+    }
+
+    fn replace(
+        mut self,
+        state: &mut State,
+        images: u64,
+        installed: Option<LogPosition>,
+    ) -> Result<Checkpointed, Fatal> {
         state.usable()?;
-        let images = state.view().images_received() + 1;
-        if let Err(e) = self.finish(images) {
+        if let Err(e) = self.finish(images, installed) {
             return Err(state.fail("syncing a snapshot", e));
         }
         self.receiving.close();
@@ -309,8 +344,8 @@ impl Verified {
         state.replace_file()
     }
 
-    /// The one durable commit, with what the file says of itself.
-    fn finish(&mut self, images: u64) -> Result<(), redb::Error> {
+    /// The final durable commit, which writes the state metadata.
+    fn finish(&mut self, images: u64, installed: Option<LogPosition>) -> Result<(), redb::Error> {
         let receiving = &mut self.receiving;
         let header = receiving
             .header
@@ -326,7 +361,7 @@ impl Verified {
             applied: header.applied,
             revision: header.revision,
             totals: header.totals,
-            installed: header.applied,
+            installed,
             images,
         };
         state::put_standing(&txn, &standing)?;

@@ -245,6 +245,7 @@ impl Group {
             images_received: node.images,
             replayed_entries: 0,
             full_repairs: 0,
+            capacity: None,
             state_checksum: format!("{:x}", node.log),
             footprint: footprint(),
             disk: Disk {

@@ -1,0 +1,96 @@
+//! Capacity management: the node's sizing report, and the calls that the operator makes from it.
+
+use std::ops::RangeInclusive;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    MemberId,
+    limits::{GIB, MIB},
+};
+
+/// Default limit on outgoing snapshot transfers, in bytes per second.
+pub const SNAPSHOT_BANDWIDTH_BYTES: u64 = 256 * MIB;
+/// Allowed values of that limit.
+pub const SNAPSHOT_BANDWIDTH: RangeInclusive<u64> = MIB..=100 * GIB;
+
+/// A node's sizing state. A node that reports it follows its memory limit while running, and
+/// supports the `catch-up`, `compact` and `tune` calls.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Capacity {
+    /// Running JavaScript workers.
+    pub workers: u32,
+    /// Workers that a restart would give under the current CPU and memory limits.
+    pub target_workers: u32,
+    /// Memory limit suggested by the cache hit rate; absent until there are enough reads.
+    pub recommended_memory_bytes: Option<u64>,
+    /// Disk forecast; absent for the first half minute after a start.
+    pub forecast: Option<Forecast>,
+    /// Bytes of the entries in the Raft log, from `positions.purged` to `positions.lastLog`.
+    pub log_bytes: u64,
+    /// Limit on outgoing snapshot transfers, in bytes per second.
+    pub snapshot_bandwidth_bytes: u64,
+    /// Estimated time left for the snapshot that this node is sending.
+    pub snapshot_seconds_left: Option<u64>,
+    /// State of compaction.
+    pub compaction: Compaction,
+    /// Free space that a compaction needs for its second copy of the state.
+    pub compaction_needs_bytes: u64,
+}
+
+/// Projected use of the data volume.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Forecast {
+    /// Current growth of the used space.
+    pub growth_bytes_per_day: u64,
+    /// Time until mutations are refused; absent if the volume is not filling up.
+    pub seconds_until_full: Option<u64>,
+    /// Length of the period that was measured.
+    pub measured_seconds: u64,
+}
+
+/// Compaction of the state file, which runs when the node starts.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Compaction {
+    /// The next start compacts.
+    pub pending: bool,
+    /// The latest attempt on this volume.
+    pub last: Option<CompactionResult>,
+}
+
+/// Outcome of one compaction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct CompactionResult {
+    /// Start time, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// File size before.
+    pub before_bytes: u64,
+    /// File size after.
+    pub after_bytes: u64,
+    /// Keys and values stored at that time.
+    pub stored_bytes: u64,
+    /// Why it failed. The old file is then still in use.
+    pub error: Option<String>,
+}
+
+/// Schedules a compaction for the addressed node's next start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Compact {
+    /// The addressed member; any other member refuses.
+    pub member: MemberId,
+}
+
+/// Changes settings of the addressed node until it restarts.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Tune {
+    /// The addressed member; any other member refuses.
+    pub member: MemberId,
+    /// Limit on outgoing snapshot transfers, within [`SNAPSHOT_BANDWIDTH`].
+    pub snapshot_bandwidth_bytes: u64,
+}

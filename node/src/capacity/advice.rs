@@ -1,0 +1,77 @@
+//! The memory recommendation, from cache hit rates.
+
+use std::time::Duration;
+
+use flower_api::{limits::MIB, sizing::MemoryPlan};
+
+use super::history::Window;
+
+/// Cache lookups needed for a meaningful hit rate.
+const MIN_LOOKUPS: f64 = 10_000.0;
+/// Above this share of misses, full caches are too small.
+const MAX_MISS_RATE: f64 = 0.02;
+/// Less memory is recommended only after observing this long.
+const SHRINK_AFTER: Duration = Duration::from_secs(12 * 3_600);
+/// Granularity of a recommendation, and the smallest caches that it allows for.
+const STEP_BYTES: u64 = 64 * MIB;
+
+/// The limit that doubles caches which miss too often, or trims caches that stay mostly empty.
+pub(super) fn memory_limit(window: &Window, plan: &MemoryPlan) -> Option<u64> {
+    let misses = window.change(|sample| sample.misses);
+    let lookups = window.change(|sample| sample.hits) + misses;
+    if lookups < MIN_LOOKUPS {
+        return None;
+    }
+    let caches = plan.page_cache_bytes + plan.value_cache_bytes;
+    let evicting = window.change(|sample| sample.evictions) > 0.0;
+    let enough = (2 * window.last.cached_bytes).max(STEP_BYTES);
+    let wanted = if evicting && misses / lookups > MAX_MISS_RATE {
+        2 * caches
+    } else if !evicting && window.length() >= SHRINK_AFTER && 2 * enough < caches {
+        enough
+    } else {
+        return Some(plan.limit_bytes);
+    };
+    let usable = 1.0 - plan.headroom_bytes as f64 / plan.limit_bytes as f64;
+    let limit = (plan.planned_bytes() - caches + wanted) as f64 / usable;
+    Some((limit as u64).next_multiple_of(STEP_BYTES))
+}
+
+#[cfg(test)]
+mod tests {
+    use flower_api::sizing::{CachePolicy, Workload, split};
+
+    use super::*;
+    use crate::{capacity::history::Sample, env::Mono};
+
+    #[test]
+    fn the_recommendation_follows_the_hit_rate() {
+        let plan = split(1_024 * MIB, CachePolicy::default(), Workload::default()).unwrap();
+        for (hours, hits, misses, evictions, expected) in [
+            (1, 50, 50, 50, None),
+            (1, 90_000, 10_000, 10_000, Some(1_792)),
+            // Cold, not full.
+            (1, 90_000, 10_000, 0, Some(1_024)),
+            (24, 99_900, 100, 100, Some(1_024)),
+            (24, 100_000, 0, 0, Some(448)),
+        ] {
+            let at = Mono(Duration::from_secs(hours * 3_600));
+            let last = Sample {
+                at,
+                hits,
+                misses,
+                evictions,
+                cached_bytes: 40 * MIB,
+                ..Sample::default()
+            };
+            let window = Window {
+                first: Sample::default(),
+                last,
+            };
+            assert_eq!(
+                memory_limit(&window, &plan).map(|bytes| bytes / MIB),
+                expected
+            );
+        }
+    }
+}

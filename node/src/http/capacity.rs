@@ -1,0 +1,93 @@
+//! Admin routes for snapshot catch-up, compaction and the snapshot bandwidth limit.
+
+use axum::{
+    extract::{Request, State},
+    response::Response,
+};
+use flower_api::{
+    MemberId,
+    admin::{OfMember, code},
+    capacity::{Compact, SNAPSHOT_BANDWIDTH, Tune},
+    limits::MIB,
+    wire::{self, Problem},
+};
+
+use super::{
+    Front,
+    admin::{BODY, answer, internal, led},
+    body,
+};
+use crate::service::Service;
+
+pub(super) async fn catch_up(State(front): State<Front>, request: Request) -> Response {
+    led(
+        front,
+        request,
+        BODY,
+        |service, bytes, deadline| async move {
+            let call: OfMember = body::json(&bytes)?;
+            service.act_for(&call.fence, deadline).await?;
+            Ok(service.consensus.catch_up(&call).await?)
+        },
+    )
+    .await
+}
+
+pub(super) async fn compact(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let call: Compact = body::json(&bytes)?;
+        let service = addressed(&front, call.member)?;
+        let needed = service.capacity().compaction_needs_bytes;
+        let free = service.consensus.disk().free_bytes;
+        if free < needed {
+            let why = format!(
+                "compaction needs {} MiB for a second copy of the state, but the volume has {} \
+                 MiB free; enlarge the volume or replace the member",
+                needed.div_ceil(MIB),
+                free / MIB
+            );
+            return Err(Problem::new(409, code::UNSAFE, "Compaction refused", why).into());
+        }
+        // Compaction copies the last checkpoint, which should include recent deletions.
+        let consensus = &service.consensus;
+        consensus
+            .checkpoint()
+            .await
+            .map_err(|error| internal(error.to_string()))?;
+        consensus
+            .me()
+            .schedule_compaction()
+            .await
+            .map_err(|error| internal(error.to_string()))?;
+        Ok(service.done())
+    })
+    .await
+}
+
+pub(super) async fn tune(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let call: Tune = body::json(&bytes)?;
+        let service = addressed(&front, call.member)?;
+        if !SNAPSHOT_BANDWIDTH.contains(&call.snapshot_bandwidth_bytes) {
+            let (low, high) = SNAPSHOT_BANDWIDTH.into_inner();
+            let why = format!("snapshotBandwidthBytes must be from {low} to {high}");
+            return Err(Problem::new(400, wire::code::BAD_REQUEST, "Bad request", why).into());
+        }
+        service
+            .consensus
+            .set_snapshot_bandwidth(call.snapshot_bandwidth_bytes);
+        Ok(service.done())
+    })
+    .await
+}
+
+/// The service, if this node is the member that the request names.
+fn addressed(front: &Front, member: MemberId) -> Result<Service, Box<Problem>> {
+    let service = front.service()?;
+    let me = service.consensus.me().member;
+    if member != me {
+        let why = format!("the request is for member {member}; this is {me}");
+        return Err(Problem::new(409, code::WRONG_MEMBER, "Wrong member", why).into());
+    }
+    Ok(service)
+}

@@ -1,0 +1,117 @@
+//! Snapshot catch-up on request and compaction, on real processes.
+
+mod common;
+
+use common::{
+    Node, eventually, fence,
+    group::{self, form, leads, wait},
+    json,
+};
+use flower_api::{
+    admin::{AdminApi, OfMember},
+    capacity::Tune,
+    limits::MIB,
+};
+
+const APP: &str = r#"
+import { mutation, query, t, table } from "@flower/sdk";
+table("rows", { n: t.int(), text: t.text() }, { indexes: { byN: ["n"] } });
+export const fill = mutation({ args: { n: t.int() } }, (tx, { n }) => {
+  for (let i = 0; i < 500; i++) tx.rows.insert({ n, text: "x".repeat(600) });
+});
+export const thin = mutation({ args: { n: t.int() } }, (tx, { n }) => {
+  let i = 0;
+  for (const row of tx.rows.byN.range({ n })) if (i++ % 10) tx.rows.delete(row.id);
+});
+export const count = query({ args: {} }, (db) => db.rows.byN.range().count());
+"#;
+
+fn batches(node: &Node, name: &str, count: u32) {
+    for n in 0..count {
+        json(&[
+            "call",
+            name,
+            &format!(r#"{{"n":{n}}}"#),
+            "--url",
+            &node.client(),
+        ]);
+    }
+}
+
+#[test]
+fn a_lagging_follower_gets_a_snapshot_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = group::start(dir.path());
+    form(&nodes, APP);
+    let member = |node: &Node| {
+        node.report("it responds", |_| true)
+            .identity
+            .member
+            .unwrap()
+    };
+    let (client, at) = (nodes[0].admin_client(), nodes[0].admin());
+    let request = |node: &Node| OfMember {
+        fence: fence(&leads(&nodes[0])),
+        member: member(node),
+    };
+    let (healthy, lagging) = (request(&nodes[1]), request(&nodes[2]));
+    nodes[2].kill();
+    batches(&nodes[0], "fill", 12);
+
+    let mut tune = Tune {
+        member: member(&nodes[0]),
+        snapshot_bandwidth_bytes: 0,
+    };
+    assert!(wait(client.tune(&at, &tune)).is_err());
+    tune.snapshot_bandwidth_bytes = MIB;
+    wait(client.tune(&at, &tune)).unwrap();
+    assert_eq!(
+        wait(client.catch_up(&at, &healthy)).unwrap_err().code(),
+        Some("unsafe")
+    );
+    wait(client.catch_up(&at, &lagging)).unwrap();
+    nodes[2].restart(&[]);
+    let leader = nodes[0].report("the transfer shows its time left", |report| {
+        report.capacity.as_ref().unwrap().snapshot_seconds_left > Some(0)
+    });
+    let received = |node: &Node| {
+        node.report("it has caught up", |report| {
+            report.state_checksum == leader.state_checksum
+        })
+        .images_received
+    };
+    assert_eq!((received(&nodes[1]), received(&nodes[2])), (0, 1));
+}
+
+#[test]
+fn compaction_brings_the_file_near_the_size_of_a_fresh_import() {
+    let dir = tempfile::tempdir().unwrap();
+    let [mut node, fresh] = ["old", "fresh"].map(|name| Node::start(dir.path(), name, &[]));
+    form(std::slice::from_ref(&node), APP);
+    form(std::slice::from_ref(&fresh), APP);
+    batches(&node, "fill", 100);
+    batches(&node, "thin", 100);
+    let export = dir.path().join("export.ndjson");
+    let export = export.to_str().unwrap();
+    json(&["export", export, "--admin-url", &node.admin().0]);
+    json(&["import", export, "--admin-url", &fresh.admin().0]);
+
+    json(&["compact", "--admin-url", &node.admin().0]);
+    assert!(leads(&node).capacity.unwrap().compaction.pending);
+    node.kill();
+    node.restart(&[]);
+    let report = eventually("it is ready", || {
+        Some(leads(&node)).filter(|report| report.ready)
+    });
+    let compaction = report.capacity.unwrap().compaction;
+    assert!(!compaction.pending);
+    let before = compaction.last.unwrap().before_bytes;
+    let after = report.footprint.state_file_bytes;
+    let imported = leads(&fresh).footprint.state_file_bytes;
+    println!("state file: {before} bytes before, {after} after, {imported} imported");
+    assert!(before > 2 * imported && after * 4 <= imported * 5);
+    assert_eq!(
+        json(&["query", "count", "--url", &node.client()])["result"],
+        5_000
+    );
+}
