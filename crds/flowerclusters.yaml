@@ -884,7 +884,11 @@ spec:
               snapshot:
                 default:
                   afterLogBytes: 16Mi
-                description: Raft log compaction.
+                  catchUp:
+                    enabled: true
+                    lagEntries: 10000
+                    lagBytes: 32Mi
+                description: Raft log compaction and snapshot transfers.
                 properties:
                   afterLogBytes:
                     default: 16Mi
@@ -892,15 +896,96 @@ spec:
                     maxLength: 32
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
                     x-kubernetes-int-or-string: true
+                  bandwidth:
+                    description: |-
+                      Limit on snapshot transfers per second, from 1Mi to 100Gi; 256Mi when absent. Changing it
+                      restarts no pod.
+                    maxLength: 32
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                    x-kubernetes-int-or-string: true
+                  catchUp:
+                    default:
+                      enabled: true
+                      lagEntries: 10000
+                      lagBytes: 32Mi
+                    description: Automatic snapshot catch-up.
+                    properties:
+                      enabled:
+                        default: true
+                        description: Sends a snapshot to a follower beyond either threshold, if that is smaller than its backlog.
+                        type: boolean
+                      lagBytes:
+                        default: 32Mi
+                        description: Lag threshold in estimated log bytes.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      lagEntries:
+                        default: 10000
+                        description: Lag threshold in log entries.
+                        format: int64
+                        minimum: 1.0
+                        type: integer
+                    type: object
                 type: object
               storage:
                 default:
                   size: 10Gi
+                  compaction:
+                    enabled: true
+                    ratio: 4.0
+                    minFileSize: 64Mi
                 description: Persistent volume of each replica.
                 properties:
+                  autoGrow:
+                    description: Expands claims by half before they fill up. Disabled when absent.
+                    nullable: true
+                    properties:
+                      maxSize:
+                        description: Claims are not expanded automatically beyond this size.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      withinDays:
+                        default: 7
+                        description: A volume that is more than half used grows if it is forecast to fill within this many days.
+                        format: int32
+                        maximum: 3650.0
+                        minimum: 1.0
+                        type: integer
+                    required:
+                    - maxSize
+                    type: object
+                  compaction:
+                    default:
+                      enabled: true
+                      ratio: 4.0
+                      minFileSize: 64Mi
+                    description: Automatic compaction of the state file.
+                    properties:
+                      enabled:
+                        default: true
+                        description: Compacts by rolling restart. Has no effect with one replica.
+                        type: boolean
+                      minFileSize:
+                        default: 64Mi
+                        description: Smaller files are not compacted automatically.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      ratio:
+                        default: 4.0
+                        description: A file is compacted when it exceeds its stored bytes by this factor.
+                        format: double
+                        minimum: 1.0
+                        type: number
+                    type: object
                   size:
                     default: 10Gi
-                    description: Requested size of each new claim, from 128Mi to 1Pi. Immutable.
+                    description: |-
+                      Size of each volume, from 128Mi to 1Pi. Raising it expands the claims where possible; other
+                      changes replace the members one at a time.
                     maxLength: 32
                     pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
                     x-kubernetes-int-or-string: true
@@ -908,16 +993,13 @@ spec:
                     - message: storage.size must be between 128Mi and 1Pi; for mebibytes write Mi, as in 500Mi (500m is half a byte)
                       rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''128Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''1Pi'')) <= 0'
                   storageClassName:
-                    description: StorageClass; the cluster's default when absent. Immutable.
+                    description: |-
+                      StorageClass; the cluster's default when absent. Naming another one replaces the members
+                      one at a time.
                     maxLength: 253
                     nullable: true
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - message: storage.size is immutable; expand the claims directly, or move the data to a larger cluster
-                  rule: '(self.size == string(self.size) ? quantity(self.size) : quantity(''0'').add(int(self.size))).compareTo((oldSelf.size == string(oldSelf.size) ? quantity(oldSelf.size) : quantity(''0'').add(int(oldSelf.size)))) == 0'
-                - message: storage.storageClassName is immutable
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               volumeClaims:
                 default:
                   whenDeleted: Retain
@@ -993,6 +1075,10 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              daysUntilFull:
+                description: Forecast days until the first volume is full, as a decimal number. Absent if none is filling.
+                nullable: true
+                type: string
               footprint:
                 description: Memory and disk usage, rounded to 5% and updated at most once a minute.
                 nullable: true
@@ -1216,6 +1302,10 @@ spec:
                 type: integer
                 minimum: -2147483648
                 maximum: 2147483647
+              recommendedMemory:
+                description: Memory limit suggested by the cache hit rates.
+                nullable: true
+                type: string
               replicas:
                 default: 0
                 description: Number of pods.
@@ -1227,6 +1317,28 @@ spec:
                 description: Selector of the pods, for the scale subresource.
                 nullable: true
                 type: string
+              snapshot:
+                description: The snapshot transfer in progress.
+                nullable: true
+                properties:
+                  percent:
+                    description: Percentage sent, in steps of 5.
+                    format: int32
+                    type: integer
+                    minimum: -2147483648
+                    maximum: 2147483647
+                  pod:
+                    description: The receiving pod.
+                    type: string
+                  secondsLeft:
+                    description: Estimated time left when `percent` last changed.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - percent
+                - pod
+                type: object
               storage:
                 description: Capacity of the smallest bound volume claim.
                 nullable: true

@@ -18,8 +18,8 @@ nodeImage:
 # of its main ClusterRole.
 watchNamespaces: []
 
-# A ClusterRole to read PersistentVolumes and list nodes. The operator needs it to replace a
-# member whose local volume was on a deleted node.
+# A ClusterRole to read PersistentVolumes, nodes and StorageClasses. The operator needs it to replace
+# a member after a change of spec.storage, or when its local volume was on a deleted node.
 volumesRole:
   enabled: true
 

@@ -13,6 +13,14 @@ use serde::{Deserialize, Deserializer, Serialize};
 pub struct Amount(pub String);
 
 impl Amount {
+    /// A byte count in Gi or Mi where that is exact.
+    pub fn of_bytes(bytes: u64) -> Self {
+        Self(match bytes.trailing_zeros() {
+            30.. => format!("{}Gi", bytes >> 30),
+            20.. => format!("{}Mi", bytes >> 20),
+            _ => bytes.to_string(),
+        })
+    }
     /// The amount in thousandths; `None` when the text is no quantity.
     pub fn milli(&self) -> Option<u128> {
         milli(&self.0)

@@ -141,6 +141,11 @@ reasons! {
     EvictionRefused,
     NoTransferTarget,
     NodeRefused,
+    Resizing,
+    ChangingVolumes,
+    VolumeChangeBlocked,
+    CompactionDue,
+    CompactionBlocked,
     // Ready
     NotAccepted,
     NotAvailable,
@@ -164,6 +169,15 @@ reasons! {
     AppReleased,
     Scaled,
     Recovered,
+    PodResized,
+    ResizeRefused,
+    SnapshotRequested,
+    SnapshotProgress,
+    SnapshotEnded,
+    VolumeExpanded,
+    Compacting,
+    RequestRefused,
+    MaintenanceFailed,
 }
 
 impl Reason {
@@ -207,6 +221,9 @@ impl Reason {
                 | Self::EvictionRefused
                 | Self::NodeRefused
                 | Self::Building
+                | Self::Resizing
+                | Self::ChangingVolumes
+                | Self::CompactionDue
         )
     }
 }

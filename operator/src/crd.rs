@@ -7,6 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub mod capacity;
 pub mod generate;
 pub mod pod;
 pub mod settings;
@@ -107,7 +108,7 @@ pub struct FlowerClusterSpec {
     #[serde(default)]
     pub cache: Cache,
 
-    /// Raft log compaction.
+    /// Raft log compaction and snapshot transfers.
     #[serde(default)]
     pub snapshot: Snapshot,
 

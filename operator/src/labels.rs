@@ -21,6 +21,20 @@ pub const ROLE: &str = "flowerdb.dev/role";
 pub const TEMPLATE_HASH: &str = "flowerdb.dev/template-hash";
 /// Like `TEMPLATE_HASH`, but independent of how quantities are spelled.
 pub const VALUE_HASH: &str = "flowerdb.dev/template-value-hash";
+/// Like `TEMPLATE_HASH`, but without the resources.
+pub const SHAPE_HASH: &str = "flowerdb.dev/template-shape-hash";
+/// An unfinished in-place resize: the target template hash, then its start time or `RESIZE_REFUSED`.
+pub const RESIZE: &str = "flowerdb.dev/resize";
+/// Marks a resize that the API server rejected.
+pub const RESIZE_REFUSED: &str = "refused";
+/// Pod annotation that requests a snapshot for its member, with the value `true`.
+pub const CATCH_UP: &str = "flowerdb.dev/catch-up";
+/// Time of the last snapshot request for a pod.
+pub const CATCH_UP_AT: &str = "flowerdb.dev/last-snapshot-request";
+/// Pod annotation that requests a compaction, with the value `true`.
+pub const COMPACT: &str = "flowerdb.dev/compact";
+/// On a claim: the FlowerCluster's uid, then the edits of `spec.storage` that are still to apply.
+pub const STORAGE_CHANGE: &str = "flowerdb.dev/storage-change";
 /// Annotation that requests a fork of copied volumes. Its value is `NAMESPACE/NAME`.
 pub const FORK: &str = "flowerdb.dev/fork";
 /// Finalizer that holds a deleted FlowerCluster until `whenDeleted` has been applied.

@@ -31,13 +31,16 @@
 - { case: another size, old: {}, spec: { replicas: 5 }, accepted: true }
 - { case: a pause and an image, old: {}, spec: { paused: true, image: "x:1" }, accepted: true }
 - { case: the same volumes, old: { storage: { size: 1Gi } }, spec: { storage: { size: 1Gi } }, accepted: true }
-- { case: larger volumes, old: {}, spec: { storage: { size: 20Gi } }, accepted: false }
-- { case: a class given later, old: {}, spec: { storage: { storageClassName: fast } }, accepted: false }
-- { case: a class taken away, old: { storage: { storageClassName: fast } }, spec: {}, accepted: false }
+- { case: larger volumes, old: {}, spec: { storage: { size: 20Gi } }, accepted: true }
+- { case: a class given later, old: {}, spec: { storage: { storageClassName: fast } }, accepted: true }
+- { case: a class taken away, old: { storage: { storageClassName: fast } }, spec: {}, accepted: true }
 - case: another class
   old: { storage: { storageClassName: fast } }
   spec: { storage: { storageClassName: slow } }
-  accepted: false
+  accepted: true
+- { case: automatic growth, spec: { storage: { autoGrow: { maxSize: 1Ti } } }, accepted: true }
+- { case: a fractional ratio, spec: { storage: { compaction: { ratio: 2.5 } } }, accepted: true }
+- { case: catch-up settings, spec: { snapshot: { bandwidth: 8Mi, catchUp: { lagBytes: 1Mi } } }, accepted: true }
 - { case: a size in another unit, old: { storage: { size: 1Gi } }, spec: { storage: { size: 1024Mi } }, accepted: true }
 - { case: a size as an integer, old: { storage: { size: 1Gi } }, spec: { storage: { size: 1073741824 } }, accepted: true }
 - { case: half a byte, spec: { storage: { size: 500m } }, accepted: false }

@@ -49,6 +49,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [""]
   resources: [nodes]
   verbs: [list]
+# Check that a class exists, and whether it allows expansion, before replacing a volume.
+- apiGroups: [storage.k8s.io]
+  resources: [storageclasses]
+  verbs: [list]
 {{- end -}}
 
 {{/* What the operator may do with objects of a namespace, each rule with its reason. */}}
@@ -61,10 +65,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [flowerdb.dev]
   resources: [flowerclusters/status]
   verbs: [update]
-# Manage the StatefulSet. Server-side apply needs both create and patch.
+# Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
+# it, without its pods, when the claim template changes.
 - apiGroups: [apps]
   resources: [statefulsets]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # Manage the client, leader and peer Services and the pods' ServiceAccount.
 - apiGroups: [""]
   resources: [services, serviceaccounts]
@@ -82,7 +87,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Set the labels and owners of claims, and delete those of removed members.
+# Change CPU and memory without a restart.
+- apiGroups: [""]
+  resources: [pods/resize]
+  verbs: [patch]
+# Expand claims, set their labels and owners, and delete those of removed or replaced members.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [list, watch, patch, delete]

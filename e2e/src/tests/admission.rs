@@ -63,8 +63,8 @@ async fn quota(scene: Scene) -> Result<String> {
     .await?;
     ensure!(lives(&flower).await? == before, "the pod was restarted");
 
-    // This fits only once the old pod is gone.
-    flower.change(memory("600Mi")).await?;
+    // Less memory takes a restart, and the new pod fits only once the old one is gone.
+    flower.change(memory("448Mi")).await?;
     flower.ready(LIMIT).await?;
     ensure!(lives(&flower).await? != before, "the pod was not restarted");
 

@@ -125,9 +125,10 @@ fn promised() -> Result<BTreeSet<String>> {
         .skip(1)
         .step_by(2)
         .map(|name| name.split('{').next().unwrap_or_default());
-    // A node that has neither sent nor received an image does not know the size of its last.
+    // These appear only after a snapshot transfer or many reads.
+    let optional = ["flower_image_bytes", "flower_recommended_memory_bytes"];
     let names: BTreeSet<_> = quoted
-        .filter(|name| name.starts_with("flower_") && *name != "flower_image_bytes")
+        .filter(|name| name.starts_with("flower_") && !optional.contains(name))
         .map(str::to_owned)
         .collect();
     ensure!(!names.is_empty(), "{} names no metric", file.display());

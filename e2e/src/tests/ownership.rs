@@ -58,10 +58,10 @@ async fn run(scene: Scene) -> Result<String> {
         );
     }
 
-    // The retained claim keeps its size, whatever the next spec requests.
+    // The retained claim keeps its size, although the next spec requests less.
     delete(&scene, "--cascade=background").await?;
     gone(&scene, &WORKLOAD).await?;
-    spec["storage"] = json!({"size": "1Gi"});
+    spec["storage"] = json!({"size": "300Mi"});
     flower.apply(spec).await?;
     flower.ready(LIMIT).await?;
     let table = scene

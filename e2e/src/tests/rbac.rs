@@ -29,6 +29,7 @@ type Permission = (String, String, String);
 async fn run(scene: Scene) -> Result<String> {
     let cluster = &scene.cluster;
     say_twice(&scene).await?;
+    resize(&scene).await?;
     aggregated(cluster).await?;
     let account = account(cluster).await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");
@@ -77,6 +78,24 @@ async fn say_twice(scene: &Scene) -> Result<()> {
         .await?;
         flower.ready(Duration::from_secs(120)).await?;
     }
+    Ok(())
+}
+
+/// Uses the permissions to resize pods, list StorageClasses and recreate the StatefulSet.
+async fn resize(scene: &Scene) -> Result<()> {
+    let flower = Flower::new(scene, "db");
+    let before = scene.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
+    // Naming the class that the claim already has changes only the claim template.
+    let claim = scene.get("PersistentVolumeClaim", "data-db-g0-0").await?;
+    flower
+        .change(json!({
+            "resources": {"limits": {"memory": "640Mi"}},
+            "storage": {"storageClassName": claim["spec"]["storageClassName"]},
+        }))
+        .await?;
+    flower.ready(Duration::from_secs(120)).await?;
+    let after = scene.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
+    ensure!(after == before, "the pod was restarted");
     Ok(())
 }
 

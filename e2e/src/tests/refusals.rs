@@ -52,7 +52,7 @@ async fn run(scene: Scene) -> Result<String> {
         "storage: {}",
         refused(
             &flower,
-            json!({"storage": {"size": "800Mi"}}),
+            json!({"storage": {"size": "800m"}}),
             &["storage", "size"]
         )
         .await?

@@ -8,7 +8,7 @@ use flower_api::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fence, Fork, OfMember, code,
     },
     ids::{ClusterId, MemberId, Revision},
-    report::Lifecycle,
+    report::{ConfigVersion, Lifecycle},
 };
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::{
@@ -67,6 +67,21 @@ pub struct Stage<'a> {
     pub observed: &'a Observed,
     /// Leader's word.
     pub view: Option<&'a RaftView>,
+}
+
+impl Stage<'_> {
+    /// The fence for an admin call that was planned against `configuration`.
+    pub(super) fn fence(&self, configuration: Option<ConfigVersion>) -> Fence {
+        // The object was just read, so another uid belongs to a deleted FlowerCluster of this name.
+        let owner = self.view.and_then(|view| view.owner.as_ref());
+        Fence {
+            configuration,
+            deployment: self.view.and_then(|view| view.deployed),
+            uid: self.cluster.uid.clone(),
+            generation: self.cluster.generation,
+            adopt: owner.is_some_and(|owner| owner.uid != self.cluster.uid),
+        }
+    }
 }
 
 /// Carries out `plan.step`.
@@ -184,7 +199,7 @@ fn not_done(error: Error) -> Result<Acted, Error> {
 }
 
 /// With the uid as precondition: another object of this name is left alone.
-fn only(uid: &str) -> DeleteParams {
+pub(super) fn only(uid: &str) -> DeleteParams {
     DeleteParams {
         preconditions: Some(Preconditions {
             uid: Some(uid.to_owned()),
@@ -276,17 +291,14 @@ async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
     else {
         return Ok(Acted::Nothing);
     };
-    // This object was just read live, so a group of another uid is that of a FlowerCluster of
-    // this name that was deleted while its volumes stayed.
-    let owner = stage.view.and_then(|view| view.owner.as_ref());
-    let fence = |configuration| Fence {
-        configuration,
-        deployment: stage.view.and_then(|view| view.deployed),
-        uid: stage.cluster.uid.clone(),
-        generation: stage.cluster.generation,
-        adopt: owner.is_some_and(|owner| owner.uid != stage.cluster.uid),
-    };
-    let answer = send(stage, &plan.step, &admin, &at, fence(plan.configuration)).await;
+    let answer = send(
+        stage,
+        &plan.step,
+        &admin,
+        &at,
+        stage.fence(plan.configuration),
+    )
+    .await;
     match answer {
         Ok(point) => {
             failpoint::reach(point);

@@ -7,7 +7,7 @@ use super::observed::Observed;
 use crate::crd::status::FootprintStatus;
 
 /// Seconds between two writes.
-const INTERVAL_SECONDS: i64 = 60;
+pub(super) const INTERVAL_SECONDS: i64 = 60;
 
 /// A resident set or a file that differs by less is as it was: allocators and redb's files
 /// move by so much while nothing happens.

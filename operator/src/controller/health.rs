@@ -253,7 +253,7 @@ fn does_not_run(pod: &PodView, claim: Option<&ClaimView>, name: &str) -> String 
     let why = pod.waiting.as_deref().unwrap_or("it has not started");
     match claim {
         Some(claim) if claim.volume.is_none() && !claim.terminating => format!(
-            "{why}; its claim {name} is not bound (see `kubectl describe pvc {name}`); if spec.storage cannot be provisioned, delete the FlowerCluster and its unbound claims, then recreate it with another size or class"
+            "{why}; its claim {name} is not bound (see `kubectl describe pvc {name}`); if spec.storage cannot be provisioned, change its size or class, then delete the unbound claim and its pod"
         ),
         _ => why.to_owned(),
     }
@@ -328,7 +328,7 @@ fn storage(inputs: &Inputs<'_>) -> Said {
         true,
         Reason::SpaceLow,
         format!(
-            "free space on {} is below twice the reserve; expand the volume claims or delete rows now, because below the reserve all mutations are refused, including deletes",
+            "free space on {} is below twice the reserve; raise spec.storage.size or delete rows now, because below the reserve all mutations are refused, including deletes",
             low.join(", ")
         ),
     )

@@ -51,6 +51,7 @@ pub(super) async fn objects(
 ) -> Result<Observed, Error> {
     let mut observed = Observed {
         status,
+        now: (ctx.now)(),
         pod_monitors: pod_monitors(ctx).await?,
         ..Observed::default()
     };

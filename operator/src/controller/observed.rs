@@ -11,6 +11,7 @@ use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
         core::v1::{ContainerStatus, PersistentVolumeClaim, Pod},
+        storage::v1::StorageClass,
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
     jiff::Timestamp,
@@ -19,6 +20,7 @@ use serde_json::Value;
 
 use super::build::{CONTAINER, Kind};
 use crate::{
+    amount::Amount,
     crd::{FlowerClusterStatus, status::GroupStatus},
     labels,
     names::Ordinal,
@@ -57,6 +59,10 @@ pub struct Observed {
     pub put_off: Option<String>,
     /// The StatefulSet and all other objects of our names, as they stand.
     pub live: BTreeMap<(Kind, String), Value>,
+    /// All StorageClasses, if they were needed and could be read.
+    pub storage_classes: Option<Vec<StorageClass>>,
+    /// Time of the observation.
+    pub now: Timestamp,
     /// The PodMonitor's CRD exists.
     pub pod_monitors: bool,
     /// Status as it was read, `default` when there is none.
@@ -112,6 +118,12 @@ pub struct ClaimView {
     pub owners: Vec<OwnerReference>,
     /// Capacity of the bound volume.
     pub capacity: Option<String>,
+    /// Requested size in bytes.
+    pub requested: Option<u64>,
+    /// StorageClass.
+    pub class: Option<String>,
+    /// Since when the volume has been waiting for its file system to grow.
+    pub resize_pending_since: Option<Timestamp>,
     /// Complete metadata.
     pub metadata: ObjectMeta,
 }
@@ -289,7 +301,24 @@ fn last_line(log: &str) -> Option<String> {
     Some(line.chars().take(300).collect())
 }
 
+fn requested_size(claim: &PersistentVolumeClaim) -> Option<Amount> {
+    let requests = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?;
+    Some(Amount(requests.get("storage")?.0.clone()))
+}
+
+fn resize_pending_since(claim: &PersistentVolumeClaim) -> Option<Timestamp> {
+    let conditions = claim.status.as_ref()?.conditions.as_ref()?;
+    let pending = conditions
+        .iter()
+        .find(|one| one.type_ == "FileSystemResizePending" && one.status == "True")?;
+    Some(pending.last_transition_time.as_ref()?.0)
+}
+
 impl ClaimView {
+    /// Capacity of the bound volume in bytes.
+    pub fn capacity_bytes(&self) -> Option<u64> {
+        Amount::from(self.capacity.as_deref()?).bytes()
+    }
     /// From the API's object.
     pub fn of(claim: &PersistentVolumeClaim) -> Self {
         Self {
@@ -301,6 +330,12 @@ impl ClaimView {
                 .and(claim.spec.as_ref())
                 .and_then(|spec| spec.volume_name.clone()),
             gone_with: None,
+            requested: requested_size(claim).and_then(|size| size.bytes()),
+            class: claim
+                .spec
+                .as_ref()
+                .and_then(|spec| spec.storage_class_name.clone()),
+            resize_pending_since: resize_pending_since(claim),
             capacity: claim
                 .status
                 .as_ref()
@@ -357,6 +392,21 @@ impl Observed {
             .filter(|(_, report)| report.identity.copy.is_none())
             .filter_map(|(_, report)| report.identity.cluster.as_ref())
             .collect()
+    }
+    /// Size and class of the claims that the live StatefulSet creates.
+    pub fn claim_template(&self) -> Option<(Amount, Option<String>)> {
+        let set = self.statefulset.as_ref()?.spec.as_ref()?;
+        let claim = set.volume_claim_templates.as_ref()?.first()?;
+        Some((
+            requested_size(claim)?,
+            claim.spec.as_ref()?.storage_class_name.clone(),
+        ))
+    }
+    /// Whether the StatefulSet is being deleted.
+    pub fn statefulset_terminating(&self) -> bool {
+        self.statefulset
+            .as_ref()
+            .is_some_and(|set| set.metadata.deletion_timestamp.is_some())
     }
     /// Replicas of the StatefulSet as it stands.
     pub fn statefulset_replicas(&self) -> Option<u32> {

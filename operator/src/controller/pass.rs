@@ -5,8 +5,9 @@ use kube::Api;
 
 use super::{
     act::{self, Acted, Stage},
-    admission, apply, build, deletion, metadata, observe,
+    admission, apply, build, classes, deletion, maintain, metadata, observe,
     observed::{AppView, Observed},
+    outlook,
     plan::{self, Facts, Hold, Plan, Requeue, Step},
     raft_view::RaftView,
     refused,
@@ -79,6 +80,7 @@ pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
     }
     cluster.equivalent_template = build::statefulset::equivalent_template(&cluster, &observed);
     observed.pod_rejected = admission::missing_pod(ctx, &cluster, &observed).await?;
+    observed.storage_classes = classes::read(ctx, &cluster, &observed).await;
     converge(ctx, object, &old, cluster, observed).await
 }
 
@@ -119,6 +121,7 @@ async fn converge(
     let acted = match &unapplied {
         Some((_, hold)) => Acted::Held(hold.clone()),
         None => {
+            maintain::run(&stage, &template_hash, &mut plan).await;
             ctx.metrics
                 .step(&plan.step, act::act(&stage, &plan))
                 .await?
@@ -228,6 +231,20 @@ fn objection<T>(done: Result<T, Error>) -> Result<Option<Hold>, Error> {
     }
 }
 
+/// The objects to apply. A live StatefulSet keeps its immutable claim template until it is recreated.
+fn manifests(cluster: &ValidatedCluster, observed: &Observed, plan: &Plan) -> Vec<build::Manifest> {
+    let mut cluster = cluster.clone();
+    if let Some((size, class)) = observed.claim_template() {
+        if size.bytes() != cluster.storage_size.bytes() {
+            cluster.storage_size = size;
+        }
+        cluster.storage_class = class;
+    }
+    let mut all = build::build(&cluster, plan.statefulset_replicas, observed.pod_monitors);
+    all.retain(|one| one.kind != build::Kind::StatefulSet || !observed.statefulset_terminating());
+    all
+}
+
 /// Writes what differs, when the plan allows it.
 async fn write_objects(
     ctx: &Ctx,
@@ -245,7 +262,7 @@ async fn write_objects(
     if let Some(view) = view {
         written.unkept = objection(apply::roles(ctx, cluster, observed, view).await)?;
     }
-    let manifests = build::build(cluster, plan.statefulset_replicas, observed.pod_monitors);
+    let manifests = manifests(cluster, observed, plan);
     let applied = apply::apply(ctx, cluster, observed, &manifests).await;
     // Whatever became of the objects: whether the data goes with the cluster does not hang on them.
     let owned = apply::claim_owners(ctx, cluster, observed).await;
@@ -334,6 +351,9 @@ async fn report(ctx: &Ctx, object: &FlowerCluster, inputs: &Inputs<'_>) -> Flowe
         ctx.events
             .warning(object, Reason::OOMKilled, &message)
             .await;
+    }
+    if let Some((reason, message)) = outlook::snapshot_event(old, &status) {
+        ctx.events.normal(object, reason, &message).await;
     }
     for reason in [Reason::StorageFull, Reason::VotersColocated] {
         if !old.conditions.iter().any(|one| one.reason == reason.name())

@@ -2,7 +2,12 @@
 //! no clock, no client, no randomness. Speaks of groups, ordinals and member ids, so that
 //! several groups and other workloads than StatefulSets can come later.
 
-use flower_api::{ids::GroupId, report::ConfigVersion};
+use flower_api::{
+    capacity::Capacity,
+    ids::GroupId,
+    report::{ConfigVersion, Disk},
+};
+use k8s_openapi::jiff::Timestamp;
 
 use super::{
     observed::{AppView, AuthView, Observed},
@@ -12,12 +17,20 @@ use super::{
 use crate::{conditions::Reason, names::Ordinal};
 
 pub mod bootstrap;
+mod catch_up;
+mod compaction;
 pub mod copies;
+mod expansion;
 pub mod membership;
 pub mod recovery;
+mod replacement;
+mod resize;
 pub mod rollout;
 pub mod scale;
+mod space;
 pub mod step;
+mod storage;
+pub(crate) mod tasks;
 pub mod volumes;
 
 pub use step::Step;
@@ -75,7 +88,10 @@ impl Hold {
     }
     /// The desired state is not reached yet, as opposed to: reached, but something is odd.
     pub fn is_progress(&self) -> bool {
-        !matches!(self.reason, Reason::Paused | Reason::NewerSpecSeen)
+        !matches!(
+            self.reason,
+            Reason::Paused | Reason::NewerSpecSeen | Reason::CompactionBlocked
+        )
     }
 }
 
@@ -114,7 +130,7 @@ pub struct Facts<'a> {
     pub template_hash: &'a str,
 }
 
-impl Facts<'_> {
+impl<'a> Facts<'a> {
     /// A pod's name.
     pub fn pod(&self, ordinal: Ordinal) -> String {
         self.cluster.name.pod(self.cluster.group, ordinal)
@@ -122,6 +138,37 @@ impl Facts<'_> {
     /// A claim's name.
     pub fn claim(&self, ordinal: Ordinal) -> String {
         self.cluster.name.claim(self.cluster.group, ordinal)
+    }
+    /// Ordinals of the wanted pods that exist and are not terminating.
+    fn ordinals(self) -> impl Iterator<Item = Ordinal> {
+        self.observed
+            .pods
+            .range(..self.cluster.replicas)
+            .filter(|(_, pod)| !pod.terminating)
+            .map(|(ordinal, _)| *ordinal)
+    }
+    pub(crate) fn annotation(self, ordinal: Ordinal, key: &str) -> Option<&'a str> {
+        let pod = self.observed.pod_objects.get(&ordinal)?;
+        pod.metadata
+            .annotations
+            .as_ref()?
+            .get(key)
+            .map(String::as_str)
+    }
+    pub(crate) fn requested(self, ordinal: Ordinal, key: &str) -> bool {
+        self.annotation(ordinal, key) == Some("true")
+    }
+    /// `None` for nodes that are unreachable, too old to report it, or not of this cluster.
+    fn capacity(self, ordinal: Ordinal) -> Option<&'a Capacity> {
+        let report = self.observed.report(ordinal)?;
+        let ours = report.identity.cluster.as_ref()? == self.observed.status.cluster_id.as_ref()?;
+        report.capacity.as_ref().filter(|_| ours)
+    }
+    fn disk(self, ordinal: Ordinal) -> Option<Disk> {
+        Some(self.observed.report(ordinal)?.disk).filter(|disk| disk.capacity_bytes > 0)
+    }
+    fn seconds_since(self, time: Timestamp) -> i64 {
+        self.observed.now.as_second() - time.as_second()
     }
 }
 
@@ -162,9 +209,11 @@ pub fn plan(facts: Facts<'_>) -> Plan {
             }
         }
     }
+    // Poll during a snapshot transfer, to report its progress.
+    let sending = view.is_ok_and(|view| view.followers.values().any(|lag| lag.image.is_some()));
     plan.requeue = match (&plan.step, &plan.hold) {
-        (Step::None, None) => Requeue::Later,
-        (Step::None, Some(_)) => Requeue::Soon,
+        (Step::None, None) if !sending => Requeue::Later,
+        (Step::None, _) => Requeue::Soon,
         _ => Requeue::Now,
     };
     plan
@@ -177,12 +226,14 @@ fn concerns<'a>(
 ) -> Vec<Box<dyn FnOnce() -> Verdict + 'a>> {
     let mut all: Vec<Box<dyn FnOnce() -> Verdict + 'a>> = vec![
         Box::new(move || auth(facts)),
+        Box::new(move || storage::recreating(facts)),
         Box::new(move || admission(facts)),
         Box::new(move || match view {
             Ok(_) => Verdict::Pass,
             Err(_) => copies::fork(facts),
         }),
         Box::new(move || bootstrap::identity(facts)),
+        Box::new(move || expansion::remount(facts, view.ok())),
     ];
     match view {
         Err(none) => {
@@ -207,7 +258,10 @@ fn concerns<'a>(
             all.push(Box::new(move || rollout::next(facts, view)));
             all.push(Box::new(move || membership::missing(facts, view)));
             all.push(Box::new(move || release(facts, view)));
+            all.push(Box::new(move || resize::progress(facts)));
+            all.push(Box::new(move || storage::next(facts, view)));
             all.push(Box::new(move || put_off(facts, view)));
+            all.push(Box::new(move || compaction::next(facts, view)));
         }
     }
     all

@@ -44,7 +44,7 @@ pub(super) fn full_volumes(inputs: &Inputs<'_>) -> Option<FullVolumes> {
         "mutations will be refused if the leader or a majority runs out of space"
     };
     let message = format!(
-        "volume full ({}): {effect}. Raise spec.resources.requests.storage on each claim if its StorageClass allows expansion; otherwise move to a larger cluster with `flower export` and `flower import`",
+        "volume full ({}): {effect}. Raise spec.storage.size above the claims' capacity if their StorageClass allows expansion; otherwise move to a larger cluster with `flower export` and `flower import`",
         claims.join(", ")
     );
     Some(FullVolumes {

@@ -13,6 +13,7 @@ use super::{
     act::Acted,
     footprint, health,
     observed::{AppView, NodeView, Observed},
+    outlook,
     plan::{Hold, Plan, Step, copies},
     raft_view::RaftView,
     validate::{Refusal, ValidatedCluster},
@@ -74,6 +75,7 @@ pub fn compute(old: &FlowerClusterStatus, inputs: &Inputs<'_>) -> FlowerClusterS
         .map(|view| cluster.name.pod(cluster.group, view.leader_ordinal));
     status.app = app(inputs);
     status.footprint = footprint::compute(old.footprint.as_ref(), observed, inputs.now);
+    outlook::update(old, &mut status, inputs);
     let hold = hold(inputs);
     status.plan = plan_status(inputs, hold.as_ref());
     let wanted = health::conditions(inputs, &status, hold.as_ref());

@@ -24,9 +24,10 @@ use crate::{
         pod::{OPERATOR_ENV, is_object_name},
     },
     labels,
-    names::{CLAIM_TEMPLATE, ClusterName},
+    names::ClusterName,
 };
 
+pub mod capacity;
 mod memory;
 
 /// Smallest volume that can be worked with: the reserve, the log and some data.
@@ -65,6 +66,8 @@ pub struct ValidatedCluster {
     pub storage_size: Amount,
     /// StorageClass, when one is named.
     pub storage_class: Option<String>,
+    /// Catch-up, growth and compaction settings.
+    pub capacity: capacity::Policy,
     /// How caches are sized.
     pub cache: CachePolicy,
     /// Bytes of log between snapshots.
@@ -163,11 +166,8 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
     check_storage(&spec.storage.size)?;
     check_names(spec)?;
     check_pod(&spec.pod)?;
-    let recorded = object
-        .status
-        .as_ref()
-        .and_then(|status| status.image.clone());
-    let image = spec.image.clone().or(recorded);
+    let recorded = || object.status.as_ref()?.image.clone();
+    let image = spec.image.clone().or_else(recorded);
     let generated = name.auth_secret();
     Ok(ValidatedCluster {
         namespace: object.namespace().unwrap_or_default(),
@@ -187,6 +187,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         memory,
         storage_size: spec.storage.size.clone(),
         storage_class: spec.storage.storage_class_name.clone(),
+        capacity: capacity::policy(spec)?,
         cache,
         snapshot_after_log_bytes: bytes_within(
             "snapshot.afterLogBytes",
@@ -209,7 +210,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
     })
 }
 
-/// Checks what only the live objects can tell: claims cannot change after they were made.
+/// Checks what only the live objects can tell.
 ///
 /// # Errors
 /// What is wrong, for the condition `Accepted`.
@@ -217,49 +218,7 @@ pub fn validate_against(
     cluster: &ValidatedCluster,
     live: Option<&StatefulSet>,
 ) -> Result<(), Refusal> {
-    auth_secret_is_kept(cluster, live)?;
-    let template = live
-        .and_then(|set| set.spec.as_ref())
-        .and_then(|spec| spec.volume_claim_templates.as_ref())
-        .and_then(|all| {
-            all.iter()
-                .find(|one| one.metadata.name.as_deref() == Some(CLAIM_TEMPLATE))
-        })
-        .and_then(|template| template.spec.as_ref());
-    let Some(template) = template else {
-        return Ok(());
-    };
-    let size = template
-        .resources
-        .as_ref()
-        .and_then(|resources| resources.requests.as_ref())
-        .and_then(|requests| requests.get("storage"));
-    if let Some(size) = size
-        && !amount::same(&size.0, &cluster.storage_size.0)
-    {
-        return refuse(
-            Reason::StorageImmutable,
-            format!(
-                "spec.storage.size is {}, but it is immutable; set it back to {} and expand the claims directly",
-                cluster.storage_size, size.0
-            ),
-        );
-    }
-    if let Some(class) = &cluster.storage_class
-        && template.storage_class_name.as_ref() != Some(class)
-    {
-        return refuse(
-            Reason::StorageImmutable,
-            format!(
-                "spec.storage.storageClassName is {class}, but it is immutable; set it back to {}",
-                template
-                    .storage_class_name
-                    .as_deref()
-                    .unwrap_or("the default class")
-            ),
-        );
-    }
-    Ok(())
+    auth_secret_is_kept(cluster, live)
 }
 
 /// What the variables of the spec say of it; one whose value comes from elsewhere is not known.

@@ -7,28 +7,33 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::pod::{OBJECT_NAME_MESSAGE, OBJECT_NAME_RULE};
+use super::{
+    capacity::{AutoGrow, CatchUp, Compaction},
+    pod::{OBJECT_NAME_MESSAGE, OBJECT_NAME_RULE},
+};
 use crate::amount::Amount;
 
 /// Persistent volume of each replica.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(
-    validation = Rule::new(format!("{}.compareTo({}) == 0", cel_quantity("self.size"), cel_quantity("oldSelf.size")))
-        .message("storage.size is immutable; expand the claims directly, or move the data to a larger cluster"),
-    validation = Rule::new("has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)")
-        .message("storage.storageClassName is immutable")
-)]
 pub struct Storage {
-    /// Requested size of each new claim, from 128Mi to 1Pi. Immutable.
+    /// Size of each volume, from 128Mi to 1Pi. Raising it expands the claims where possible; other
+    /// changes replace the members one at a time.
     #[serde(default = "Storage::default_size")]
     #[x_kube(validation = Rule::new(format!("{0}.compareTo(quantity('128Mi')) >= 0 && {0}.compareTo(quantity('1Pi')) <= 0", cel_quantity("self")))
         .message("storage.size must be between 128Mi and 1Pi; for mebibytes write Mi, as in 500Mi (500m is half a byte)"))]
     pub size: Amount,
-    /// StorageClass; the cluster's default when absent. Immutable.
+    /// StorageClass; the cluster's default when absent. Naming another one replaces the members
+    /// one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub storage_class_name: Option<String>,
+    /// Expands claims by half before they fill up. Disabled when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_grow: Option<AutoGrow>,
+    /// Automatic compaction of the state file.
+    #[serde(default)]
+    pub compaction: Compaction,
 }
 
 /// CEL that reads an int-or-string field as a quantity. `quantity(string(x))` would exceed the
@@ -48,6 +53,8 @@ impl Default for Storage {
         Self {
             size: Self::default_size(),
             storage_class_name: None,
+            auto_grow: None,
+            compaction: Compaction::default(),
         }
     }
 }
@@ -104,13 +111,20 @@ impl Default for Cache {
     }
 }
 
-/// Raft log compaction.
+/// Raft log compaction and snapshot transfers.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Snapshot {
     /// The log is compacted after it grows by this many bytes.
     #[serde(default = "Snapshot::default_after_log_bytes")]
     pub after_log_bytes: Amount,
+    /// Limit on snapshot transfers per second, from 1Mi to 100Gi; 256Mi when absent. Changing it
+    /// restarts no pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bandwidth: Option<Amount>,
+    /// Automatic snapshot catch-up.
+    #[serde(default)]
+    pub catch_up: CatchUp,
 }
 
 impl Snapshot {
@@ -123,6 +137,8 @@ impl Default for Snapshot {
     fn default() -> Self {
         Self {
             after_log_bytes: Self::default_after_log_bytes(),
+            bandwidth: None,
+            catch_up: CatchUp::default(),
         }
     }
 }

@@ -34,6 +34,15 @@ pub struct FlowerClusterStatus {
     /// Capacity of the smallest bound volume claim.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<String>,
+    /// Forecast days until the first volume is full, as a decimal number. Absent if none is filling.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub days_until_full: Option<String>,
+    /// Memory limit suggested by the cache hit rates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recommended_memory: Option<String>,
+    /// The snapshot transfer in progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<SnapshotStatus>,
     /// Number of OOM kills of database containers that the operator has observed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub oom_kills: i32,
@@ -234,4 +243,17 @@ pub struct ForkStatus {
     /// Whether the new cluster has had a leader.
     #[serde(default)]
     pub completed: bool,
+}
+
+/// A snapshot transfer.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct SnapshotStatus {
+    /// The receiving pod.
+    pub pod: String,
+    /// Percentage sent, in steps of 5.
+    pub percent: i32,
+    /// Estimated time left when `percent` last changed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub seconds_left: Option<i64>,
 }

@@ -210,7 +210,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: 7a03e7325c1241b5
+    flowerdb.dev/applied-hash: d9758c179cfe4c2f
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -239,6 +239,7 @@ spec:
       annotations:
         flowerdb.dev/template-hash: 5392a1fdaa744a95
         flowerdb.dev/template-value-hash: 082e74f353382cc3
+        flowerdb.dev/template-shape-hash: 296c117af205abb5
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders

@@ -210,7 +210,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: 7ec08c9133b51af6
+    flowerdb.dev/applied-hash: 92561b7222148587
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -239,6 +239,7 @@ spec:
       annotations:
         flowerdb.dev/template-hash: b13a52e955b925f5
         flowerdb.dev/template-value-hash: be78fe26e13aa22f
+        flowerdb.dev/template-shape-hash: 5a90c63a2cfbdf44
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders

@@ -210,7 +210,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: 5b3cf26972aa0863
+    flowerdb.dev/applied-hash: d7a6097a25c4852f
 spec:
   replicas: 3
   serviceName: orders-g0-peers
@@ -241,6 +241,7 @@ spec:
         note: x
         flowerdb.dev/template-hash: a08bc66965e38ebb
         flowerdb.dev/template-value-hash: cd8eb012a66c611d
+        flowerdb.dev/template-shape-hash: 5cda261487fa0812
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders

@@ -210,7 +210,7 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: 51805f85f24aa960
+    flowerdb.dev/applied-hash: e938baa2ec115175
 spec:
   replicas: 1
   serviceName: orders-g0-peers
@@ -239,6 +239,7 @@ spec:
       annotations:
         flowerdb.dev/template-hash: 5392a1fdaa744a95
         flowerdb.dev/template-value-hash: 082e74f353382cc3
+        flowerdb.dev/template-shape-hash: 296c117af205abb5
         kubectl.kubernetes.io/default-container: flower
     spec:
       serviceAccountName: orders

@@ -147,9 +147,9 @@ fn asked(method: &str, path: &str) -> Option<(String, String, String)> {
 
 #[tokio::test]
 async fn the_role_allows_what_is_called_and_little_more() {
-    let mut world = World::new(
-        json!({ "replicas": 5, "app": { "bundle": { "configMapKeyRef": { "name": "a", "key": "b" } } } }),
-    );
+    let mut world = World::sizable(
+        json!({ "replicas": 5, "app": { "bundle": { "configMapKeyRef": { "name": "a", "key": "b" } } } })).await;
+    world.restart_operator();
     world
         .api
         .0
@@ -164,15 +164,13 @@ async fn the_role_allows_what_is_called_and_little_more() {
         spec["volumeClaims"] = json!({ "whenDeleted": "Delete" });
     });
     world.settle().await;
-    world
-        .nodes
-        .0
-        .lock()
-        .nodes
-        .get_mut("10.0.0.1")
-        .expect("it")
-        .broken = true;
+    world.node(1, |node| node.broken = true);
     world.turn();
+    world.settle().await;
+    world.edit(|spec| {
+        spec["resources"] = json!({ "limits": { "memory": "1Gi" } });
+        spec["storage"] = json!({ "size": "20Gi" });
+    });
     world.settle().await;
     let log = world.api.take_log();
     let role = role();

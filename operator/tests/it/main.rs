@@ -1,5 +1,7 @@
 //! Tests of the operator as a whole: one binary, so that it links once.
 
+mod catch_up;
+mod compaction;
 mod conditions;
 mod controller;
 mod copies;
@@ -14,7 +16,9 @@ mod pods;
 mod reconcile;
 mod recovery;
 mod refused;
+mod resize;
 mod risks;
 mod rollout;
 mod support;
+mod volumes;
 mod web;

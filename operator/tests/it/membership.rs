@@ -2,10 +2,10 @@
 //! and its answer, and nodes that go and come, no step loses the quorum (the fake group ends
 //! the test if one does), and in the end the cluster is as the spec says, and stays so.
 
-use proptest::prelude::*;
+use proptest::{prelude::*, sample::select};
 use serde_json::json;
 
-use super::support::world::{World, address};
+use super::support::world::{World, address, pod};
 
 #[derive(Debug, Clone)]
 enum Act {
@@ -27,6 +27,14 @@ enum Act {
     Template(u32),
     /// The StatefulSet is scaled by hand.
     ScaleByHand(u32),
+    /// The memory limit changes, in GiB.
+    Memory(u32),
+    /// The volumes' size in GiB and their class change.
+    Storage(u32, &'static str),
+    /// A pod is annotated with a request.
+    Request(u32, &'static str),
+    /// A state file grows, with or without room to compact it.
+    Bloat(u32, bool),
     /// Clients write.
     Write(u64),
     /// Passes and the world's steps.
@@ -49,6 +57,10 @@ fn act() -> impl Strategy<Value = Act> {
         2 => (1u64..10_000).prop_map(Act::Write),
         6 => (1usize..6).prop_map(Act::Passes),
         3 => Just(Act::Pass),
+        1 => (1u32..4).prop_map(Act::Memory),
+        2 => (1u32..4, select(&["elastic", "rigid"][..])).prop_map(|(size, class)| Act::Storage(size, class)),
+        1 => (0u32..5, select(&["compact", "catch-up"][..])).prop_map(|(at, what)| Act::Request(at, what)),
+        1 => (0u32..5, any::<bool>()).prop_map(|(at, room)| Act::Bloat(at, room)),
     ]
 }
 
@@ -65,10 +77,11 @@ fn may_lose(world: &World, ordinal: u32) -> bool {
         .iter()
         .filter(|id| {
             Some(**id) != victim
-                && group
-                    .nodes
-                    .values()
-                    .any(|node| node.member == **id && node.up && !node.broken)
+                && (0..7).any(|at| {
+                    // A deleted pod may take its volume with it at the next turn.
+                    let node = world.api.get(&pod(at)).and(group.nodes.get(&address(at)));
+                    node.is_some_and(|node| node.member == **id && node.up && !node.broken)
+                })
         })
         .count();
     good > voters.len() / 2
@@ -97,6 +110,19 @@ async fn perform(world: &mut World, act: &Act) {
             world.nodes.0.lock().lose_next_answer = true;
             world.pass().await;
             world.restart_operator();
+        }
+        Act::Memory(gib) => {
+            world.edit(|spec| spec["resources"]["limits"]["memory"] = json!(format!("{gib}Gi")))
+        }
+        Act::Storage(gib, class) => world.edit(|spec| {
+            spec["storage"] = json!({ "size": format!("{gib}Gi"), "storageClassName": class });
+        }),
+        Act::Request(ordinal, request) => world.request(*ordinal, request),
+        Act::Bloat(ordinal, room) => {
+            if let Some(node) = world.nodes.0.lock().nodes.get_mut(&address(*ordinal)) {
+                node.footprint.state_file_bytes = 4 << 30;
+                node.capacity.compaction_needs_bytes = if *room { 0 } else { 1 << 30 };
+            }
         }
         Act::Restart => world.restart_operator(),
         Act::Template(number) => {
@@ -127,10 +153,16 @@ async fn perform(world: &mut World, act: &Act) {
 }
 
 async fn converges(first: u32, acts: &[Act]) {
-    let mut world = World::new(json!({ "replicas": first }));
-    world.settle().await;
+    let mut world = World::sizable(json!({ "replicas": first })).await;
     for act in acts {
         perform(&mut world, act).await;
+    }
+    // A single member is never replaced.
+    let replaces = acts
+        .iter()
+        .any(|act| matches!(act, Act::Storage(..) | Act::Bloat(_, false)));
+    if replaces && world.object().spec.replicas == 1 {
+        perform(&mut world, &Act::Scale(3)).await;
     }
     // Faults end; the cluster must come to rest as the spec says.
     for node in world.nodes.0.lock().nodes.values_mut() {
@@ -143,6 +175,20 @@ async fn converges(first: u32, acts: &[Act]) {
     world.settle().await;
     let wanted = u32::try_from(world.object().spec.replicas).expect("few");
     assert_eq!(world.voters(), (0..wanted).collect::<Vec<_>>());
+    let class = world
+        .object()
+        .spec
+        .storage
+        .storage_class_name
+        .unwrap_or_default();
+    assert!(
+        world
+            .volumes()
+            .iter()
+            .all(|volume| volume.ends_with(&class)),
+        "{:?}",
+        world.volumes()
+    );
     assert!(world.is("Ready"), "{:#?}", world.status());
 }
 

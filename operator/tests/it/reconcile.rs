@@ -571,20 +571,6 @@ async fn a_pause_in_the_middle_of_a_change_is_not_ready() {
 }
 
 #[tokio::test]
-async fn a_changed_volume_size_is_refused_even_if_no_rule_saw_it() {
-    let world = formed(json!({})).await;
-    world.edit(|spec| spec["storage"] = json!({ "size": "20Gi" }));
-    assert_eq!(world.pass().await, End::Refused);
-    let status = world.status();
-    let accepted = status
-        .conditions
-        .iter()
-        .find(|one| one.type_ == "Accepted")
-        .expect("it");
-    assert_eq!(accepted.reason, "StorageImmutable");
-}
-
-#[tokio::test]
 async fn a_bundle_is_deployed_and_a_bad_one_leaves_what_runs() {
     let mut world = formed(json!({
         "app": { "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } },

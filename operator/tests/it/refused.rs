@@ -19,7 +19,10 @@ fn refusals() -> [(&'static str, Value); 5] {
         ),
         ("ReplicasInvalid", json!({ "replicas": 4 })),
         ("NameInvalid", json!({ "auth": { "secretName": "a/b" } })),
-        ("StorageImmutable", json!({ "storage": { "size": "20Gi" } })),
+        (
+            "QuantityInvalid",
+            json!({ "snapshot": { "bandwidth": "1Ki" } }),
+        ),
         (
             "AuthSecretImmutable",
             json!({ "auth": { "secretName": "other" } }),

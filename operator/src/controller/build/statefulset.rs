@@ -62,7 +62,7 @@ pub fn template_hash(cluster: &ValidatedCluster) -> String {
 }
 
 /// Hash of the template with every resource quantity in one spelling.
-fn value_hash(cluster: &ValidatedCluster) -> String {
+pub(crate) fn value_hash(cluster: &ValidatedCluster) -> String {
     let mut cluster = cluster.clone();
     let resources = &mut cluster.resources;
     for (_, quantity) in resources
@@ -76,6 +76,13 @@ fn value_hash(cluster: &ValidatedCluster) -> String {
         }
     }
     hash(&bare_template(&cluster))
+}
+
+/// Hash of the template without resources. A pod that has it can be resized in place.
+pub(crate) fn shape_hash(cluster: &ValidatedCluster) -> String {
+    let mut template = bare_template(cluster);
+    template["spec"]["containers"][0]["resources"] = Value::Null;
+    hash(&template)
 }
 
 /// The hash of a live template or pod that equals the wanted template by value. Reusing it
@@ -102,6 +109,7 @@ pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
     let annotations = &mut template["metadata"]["annotations"];
     annotations[labels::TEMPLATE_HASH] = json!(template_hash(cluster));
     annotations[labels::VALUE_HASH] = json!(value_hash(cluster));
+    annotations[labels::SHAPE_HASH] = json!(shape_hash(cluster));
     let default_container = &mut annotations["kubectl.kubernetes.io/default-container"];
     if default_container.is_null() {
         *default_container = json!(CONTAINER);

@@ -6,7 +6,7 @@
 
 use flower_api::ids::MemberId;
 
-use super::{Facts, Hold, Step, Verdict, scale};
+use super::{Facts, Hold, Step, Verdict, compaction, expansion, resize, scale};
 use crate::{conditions::Reason, controller::raft_view::RaftView, names::Ordinal};
 
 /// With one voter.
@@ -23,15 +23,18 @@ pub fn stale(facts: Facts<'_>, ordinal: Ordinal) -> Option<&'static str> {
     if pod.terminating {
         return None;
     }
-    if pod.template_hash.as_deref() != Some(facts.template_hash) {
-        return Some("its template has changed");
+    if let Some(why) = resize::needs_restart(facts, ordinal) {
+        return Some(why);
     }
     if let Some(wanted) = facts.observed.restarted_at()
         && pod.restarted_at.as_deref() != Some(wanted)
     {
         return Some("a restart was requested");
     }
-    claim_goes(facts, ordinal).then_some("its volume claim was deleted")
+    claim_goes(facts, ordinal)
+        .then_some("its volume claim was deleted")
+        .or_else(|| expansion::needs_restart(facts, ordinal))
+        .or_else(|| compaction::needs_restart(facts, ordinal))
 }
 
 /// Restarts a pod that does not run and cannot: it waits on an old template, or for a claim
@@ -76,7 +79,7 @@ fn claim_goes(facts: Facts<'_>, ordinal: Ordinal) -> bool {
 /// Whether the other voters are no majority without this pod's. Of them count those that have
 /// caught up, answered in this pass and stay: the leader misses one that has just ended only
 /// after a while.
-fn needed(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> bool {
+pub(super) fn needed(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> bool {
     let voters = view.voters();
     let member = view.member_at(ordinal, facts.observed.member(ordinal));
     let others = facts.observed.reports().filter(|(at, report)| {

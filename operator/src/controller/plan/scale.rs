@@ -25,7 +25,9 @@ pub fn replicas(facts: Facts<'_>, view: Option<&RaftView>) -> u32 {
     let wanted = needed
         .map_or(0, |highest| highest + 1)
         .max(facts.cluster.replicas);
-    let current = observed.statefulset_replicas().unwrap_or(0);
+    // A recreated StatefulSet must keep the pods that it adopts.
+    let running = observed.pods.keys().max().map_or(0, |highest| highest + 1);
+    let current = observed.statefulset_replicas().unwrap_or(running);
     // A pod made while its claim is on its way out would wait for a volume that goes.
     (current..wanted)
         .find(|ordinal| {

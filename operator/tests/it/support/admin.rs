@@ -6,10 +6,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
     admin::{AdminError, Done, Fence, code},
+    capacity::{Capacity, SNAPSHOT_BANDWIDTH_BYTES},
     ids::{ClusterId, GroupId, MemberId, Revision},
     report::{
         ConfigVersion, Configuration, CopiedData, DeploymentInfo, Disk, FollowerLag, Footprint,
-        Identity, Lifecycle, Positions, Report, Role, StoredOwner,
+        Identity, ImageProgress, Lifecycle, Positions, Report, Role, StoredOwner,
     },
     wire::Problem,
 };
@@ -44,6 +45,25 @@ pub struct Node {
     pub copy: Option<CopiedData>,
     /// Free space on its volume.
     pub free_bytes: u64,
+    pub capacity: Capacity,
+    pub footprint: Footprint,
+    /// It responds, but receives no entries.
+    pub stalled: bool,
+    /// A snapshot in transit.
+    pub receiving: Option<ImageProgress>,
+}
+
+impl Node {
+    /// The node after its process has started again.
+    pub(super) fn restarted(mut self) -> Self {
+        (self.up, self.reachable) = (true, true);
+        self.capacity.workers = self.capacity.target_workers;
+        self.capacity.snapshot_bandwidth_bytes = SNAPSHOT_BANDWIDTH_BYTES;
+        if std::mem::take(&mut self.capacity.compaction.pending) {
+            self.footprint = footprint();
+        }
+        self
+    }
 }
 
 /// All nodes, by the address that pods have.
@@ -69,6 +89,8 @@ pub struct Group {
     pub stall_learners: bool,
     /// An export is being imported: no application is deployed meanwhile.
     pub importing: bool,
+    /// False for nodes that predate the capacity report and its calls.
+    pub reports_capacity: bool,
     next_member: u64,
     /// uid and generation of the FlowerCluster that acted last.
     pub(super) owner: Option<(String, i64)>,
@@ -95,7 +117,12 @@ impl Group {
                 images: 0,
                 copy: None,
                 free_bytes: 1 << 29,
-            },
+                capacity: Capacity::default(),
+                footprint: footprint(),
+                stalled: false,
+                receiving: None,
+            }
+            .restarted(),
         );
         member
     }
@@ -175,7 +202,7 @@ impl Group {
         };
         for node in self.nodes.values_mut() {
             let member = configuration.members.contains_key(&node.member);
-            if !node.up || node.broken || !member {
+            if !node.up || node.broken || !member || node.stalled {
                 continue;
             }
             if self.stall_learners && !configuration.is_voter(node.member) {
@@ -245,9 +272,9 @@ impl Group {
             images_received: node.images,
             replayed_entries: 0,
             full_repairs: 0,
-            capacity: None,
+            capacity: self.reports_capacity.then(|| node.capacity.clone()),
             state_checksum: format!("{:x}", node.log),
-            footprint: footprint(),
+            footprint: node.footprint.clone(),
             disk: Disk {
                 capacity_bytes: 1 << 30,
                 free_bytes: node.free_bytes,
@@ -269,7 +296,7 @@ impl Group {
                 .map(|node| node.log),
             lag_entries: self.committed - to.map_or(0, |node| node.log),
             contact_ms: to.map(|_| 10),
-            image: None,
+            image: to.and_then(|node| node.receiving),
         }
     }
 

@@ -45,6 +45,8 @@ pub struct State {
     pub failures: VecDeque<(String, String, u16)>,
     /// Admission error returned for dry runs.
     pub rejection: Option<String>,
+    /// Rejects every expansion of a claim.
+    pub storage_quota_exceeded: bool,
     watches: Vec<Watch>,
     version: u64,
     uid: u64,
@@ -198,10 +200,24 @@ impl State {
             }
             "POST" => self.create(&key, sent),
             "PUT" => self.replace(&key, sent),
+            "PATCH" if key.ends_with("/resize") => {
+                self.resize(key.trim_end_matches("/resize"), &sent)
+            }
             "PATCH" => self.patch(&key, parts, &sent),
             "DELETE" => self.delete(&key, &sent),
             other => failure(405, "MethodNotAllowed", other),
         }
+    }
+
+    fn resize(&mut self, key: &str, sent: &Value) -> (u16, Value) {
+        let Some(mut pod) = self.objects.get(key).cloned() else {
+            return failure(404, "NotFound", key);
+        };
+        merge(
+            &mut pod["spec"]["containers"][0],
+            &sent["spec"]["containers"][0],
+        );
+        (200, self.store(key, pod))
     }
 
     fn discovery(&self, key: &str) -> (u16, Value) {
@@ -344,6 +360,16 @@ impl State {
         if !uid.is_null() && *uid != object["metadata"]["uid"] {
             return failure(409, "Conflict", "another object of this name");
         }
+        let templates = "/spec/volumeClaimTemplates";
+        if object
+            .pointer(templates)
+            .is_some_and(|old| Some(old) != sent.pointer(templates))
+        {
+            return failure(422, "Invalid", "volumeClaimTemplates is immutable");
+        }
+        if self.storage_quota_exceeded && sent.pointer("/spec/resources").is_some() {
+            return failure(403, "Forbidden", "exceeded quota: team");
+        }
         merge(&mut object, sent);
         if apply && key.contains("/statefulsets/") {
             // Fields of the one manager that it no longer sends go.
@@ -375,6 +401,13 @@ impl State {
             let mut object = object;
             object["metadata"]["deletionTimestamp"] = json!("2026-01-02T03:04:07Z");
             return (200, self.store(key, object));
+        }
+        if sent["propagationPolicy"] == "Orphan" {
+            for child in self.objects.values_mut() {
+                if child["metadata"]["ownerReferences"][0]["uid"] == object["metadata"]["uid"] {
+                    child["metadata"]["ownerReferences"] = json!([]);
+                }
+            }
         }
         self.remove(key);
         (200, object)

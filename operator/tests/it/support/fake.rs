@@ -9,6 +9,7 @@ use flower_api::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, code,
     },
+    capacity::{Compact, Tune},
     report::{ConfigVersion, Configuration, Identity, Report},
     wire::{self, Problem},
 };
@@ -128,6 +129,43 @@ impl AdminApi for Fake {
         })
     }
 
+    async fn catch_up(&self, at: &Endpoint, call: &OfMember) -> Result<Done, AdminError> {
+        self.change(at, format!("catch-up {}", call.member), |group, at| {
+            assert!(group.reports_capacity);
+            group.fenced(at, &call.fence)?;
+            if group
+                .nodes
+                .values()
+                .any(|node| node.member == call.member && node.log == group.committed)
+            {
+                return Err(refuse(code::UNSAFE, "it has already caught up"));
+            }
+            group.purged = group.committed;
+            Ok(Done {
+                configuration: None,
+            })
+        })
+    }
+    async fn compact(&self, at: &Endpoint, call: &Compact) -> Result<Done, AdminError> {
+        self.change(at, format!("compact {}", address(at)), |group, at| {
+            let node = group.nodes.get_mut(at).expect("reachable");
+            assert!(group.reports_capacity && node.member == call.member);
+            node.capacity.compaction.pending = true;
+            Ok(Done {
+                configuration: None,
+            })
+        })
+    }
+    async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
+        self.change(at, format!("tune {}", address(at)), |group, at| {
+            let node = group.nodes.get_mut(at).expect("reachable");
+            assert!(group.reports_capacity && node.member == call.member);
+            node.capacity.snapshot_bandwidth_bytes = call.snapshot_bandwidth_bytes;
+            Ok(Done {
+                configuration: None,
+            })
+        })
+    }
     async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
         self.change(at, format!("add {}", call.member), |group, at| {
             let mut next = group.fenced(at, &call.fence)?;

@@ -5,6 +5,7 @@ pub mod admin;
 pub mod apiserver;
 pub mod case;
 pub mod fake;
+pub mod sizing;
 pub mod world;
 
 use flower_operator::{

@@ -37,6 +37,8 @@ pub struct World {
     mounts: BTreeMap<String, String>,
     /// Ordinals that cannot be scheduled.
     pub unschedulable: Vec<u32>,
+    /// Resizes of pods and volumes stay pending.
+    pub resizes_stall: bool,
 }
 
 impl World {
@@ -55,6 +57,7 @@ impl World {
             volumes: BTreeMap::new(),
             mounts: BTreeMap::new(),
             unschedulable: Vec::new(),
+            resizes_stall: false,
         }
     }
 
@@ -169,6 +172,11 @@ impl World {
         group.tick();
         drop(group);
         self.readiness();
+        if !self.resizes_stall {
+            self.ordinals()
+                .into_iter()
+                .for_each(|ordinal| self.resize(ordinal));
+        }
     }
 
     fn pods(&mut self) {
@@ -187,7 +195,9 @@ impl World {
             })
             .collect();
         for (ordinal, key) in &present {
-            if set.is_none() || u64::from(*ordinal) >= replicas {
+            let orphaned =
+                set.is_none() && state.objects[key]["metadata"]["ownerReferences"] == json!([]);
+            if !orphaned && u64::from(*ordinal) >= replicas {
                 state.remove(key);
             }
         }
@@ -223,11 +233,16 @@ impl World {
         }
         let labels = set["spec"]["template"]["metadata"]["labels"].clone();
         if self.api.get(&claim).is_none() {
+            let mut spec = set["spec"]["volumeClaimTemplates"][0]["spec"].clone();
+            if spec["storageClassName"].is_null() {
+                spec["storageClassName"] = json!("elastic");
+            }
             self.api.put(
                 &claim,
                 json!({
                     "apiVersion": "v1", "kind": "PersistentVolumeClaim",
                     "metadata": { "name": format!("data-orders-g0-{ordinal}"), "namespace": "shop", "labels": labels },
+                    "spec": spec,
                     "status": { "phase": "Bound" },
                 }),
             );
@@ -293,14 +308,7 @@ impl World {
             match (group.nodes.contains_key(&address), known) {
                 (true, _) => {}
                 (false, Some(node)) => {
-                    group.nodes.insert(
-                        address.clone(),
-                        super::admin::Node {
-                            up: true,
-                            reachable: true,
-                            ..node
-                        },
-                    );
+                    group.nodes.insert(address.clone(), node.restarted());
                 }
                 (false, None) => {
                     group.start_fresh(&address);

@@ -1,0 +1,136 @@
+//! Expansion of claims, for `storage.size` and `storage.autoGrow`. It needs no leader. Pure.
+
+use flower_api::limits::MIB;
+
+use super::{
+    Facts, Step, Verdict, space,
+    storage::{self, Change},
+    tasks::Task,
+};
+use crate::{
+    controller::{observed::ClaimView, raft_view::RaftView},
+    names::Ordinal,
+};
+
+/// Time that the kubelet gets to grow a mounted file system.
+const ONLINE_RESIZE_SECONDS: i64 = 180;
+
+/// Whether the claim's class is known not to allow expansion. A rejected patch proves nothing,
+/// because a quota or a webhook may be the cause.
+pub(super) fn unsupported(facts: Facts<'_>, claim: &ClaimView) -> bool {
+    facts.observed.storage_classes.as_ref().is_some_and(|all| {
+        !all.iter().any(|class| {
+            class.metadata.name == claim.class && class.allow_volume_expansion == Some(true)
+        })
+    })
+}
+
+pub(super) fn tasks(facts: Facts<'_>) -> Vec<Task> {
+    let bytes = facts.cluster.capacity.volume_bytes;
+    let claims = || {
+        facts
+            .observed
+            .claims
+            .range(..facts.cluster.replicas)
+            .filter(|(_, claim)| {
+                !claim.terminating && claim.capacity.is_some() && !unsupported(facts, claim)
+            })
+    };
+    let mut tasks = Vec::new();
+    for (&ordinal, claim) in claims() {
+        if claim.requested.is_some() && claim.requested.max(claim.capacity_bytes()) < Some(bytes) {
+            let required = storage::changes(facts, claim).contains(&Change::Larger);
+            tasks.push(Task::Expand {
+                ordinal,
+                bytes,
+                required,
+            });
+        }
+    }
+    if tasks.is_empty() && claims().all(|(_, claim)| claim.requested <= claim.capacity_bytes()) {
+        // The smallest first, so that members grow evenly.
+        let next = claims()
+            .filter_map(|(&ordinal, claim)| Some((auto_size(facts, ordinal, claim)?, ordinal)))
+            .min();
+        tasks.extend(next.map(|(bytes, ordinal)| Task::Expand {
+            ordinal,
+            bytes,
+            required: false,
+        }));
+    }
+    tasks
+}
+
+/// The size to which `autoGrow` expands this claim now.
+fn auto_size(facts: Facts<'_>, ordinal: Ordinal, claim: &ClaimView) -> Option<u64> {
+    let policy = facts.cluster.capacity.auto_grow?;
+    let size = claim.capacity_bytes()?;
+    // A much smaller file system means that the report predates the last expansion.
+    let disk = facts
+        .disk(ordinal)
+        .filter(|disk| disk.capacity_bytes >= size / 4 * 3)?;
+    let forecast = facts
+        .capacity(ordinal)
+        .and_then(|one| one.forecast?.seconds_until_full);
+    let filling = forecast.is_some_and(|seconds| seconds < policy.within_seconds)
+        && disk.free_bytes < disk.capacity_bytes / 2;
+    // A new member starts at `storage.size`, which the data may have outgrown.
+    let outgrown = space::fits(facts, size) == Some(false)
+        && facts
+            .observed
+            .claims
+            .values()
+            .any(|other| other.requested > Some(size));
+    let next = (size + size / 2)
+        .next_multiple_of(MIB)
+        .min(policy.max_bytes);
+    ((filling || outgrown || disk.free_bytes < disk.reserve_bytes) && next > size).then_some(next)
+}
+
+/// Some drivers grow a file system only when it is mounted. A pod is restarted once for that.
+pub(super) fn needs_restart(facts: Facts<'_>, ordinal: Ordinal) -> Option<&'static str> {
+    let claim = facts
+        .observed
+        .claims
+        .get(&ordinal)
+        .filter(|claim| !claim.terminating)?;
+    let since = claim.resize_pending_since?;
+    let created = facts
+        .observed
+        .pod_objects
+        .get(&ordinal)?
+        .metadata
+        .creation_timestamp
+        .as_ref()?
+        .0;
+    (created <= since && facts.seconds_since(since) > ONLINE_RESIZE_SECONDS)
+        .then_some("its file system must be remounted to grow")
+}
+
+/// Remounts outside the rollout, which full volumes can stall: when there is no leader, or a
+/// follower is too full to accept any entry and so contributes nothing to commits.
+pub(super) fn remount(facts: Facts<'_>, view: Option<&RaftView>) -> Verdict {
+    let pods = &facts.observed.pods;
+    if pods.len() < facts.cluster.replicas as usize || pods.values().any(|pod| pod.terminating) {
+        return Verdict::Pass;
+    }
+    let step = pods.iter().find_map(|(&ordinal, pod)| {
+        let why = needs_restart(facts, ordinal)?;
+        let disk = facts.disk(ordinal);
+        let stalled = match view {
+            Some(view) => {
+                ordinal != view.leader_ordinal
+                    && disk.is_some_and(|disk| disk.free_bytes < disk.reserve_bytes / 8)
+            }
+            // A healthy pod must survive a brief election.
+            None => !pod.ready || disk.is_some_and(|disk| disk.free_bytes < disk.reserve_bytes),
+        };
+        stalled.then(|| Step::RestartPod {
+            ordinal,
+            uid: pod.uid.clone(),
+            evict: false,
+            why,
+        })
+    });
+    step.map_or(Verdict::Pass, Verdict::Do)
+}

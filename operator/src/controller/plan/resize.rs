@@ -1,0 +1,190 @@
+//! In-place changes of `spec.resources`. Pure.
+//!
+//! A pod keeps its old template hash until the kubelet has applied the resize. Pods are compared
+//! with the spec by that hash, so a resize by someone else is not undone.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::{
+    api::core::v1::{Pod, ResourceRequirements},
+    apimachinery::pkg::api::resource::Quantity,
+};
+
+use super::{Facts, Hold, Verdict, tasks::Task};
+use crate::{
+    amount,
+    conditions::Reason,
+    controller::build::{CONTAINER, statefulset},
+    labels,
+    names::Ordinal,
+};
+
+/// Time allowed for a resize that the kubelet has deferred.
+const DEFERRED_SECONDS: i64 = 60;
+/// Time allowed for any resize.
+const TIMEOUT_SECONDS: i64 = 300;
+
+/// A pod's progress toward the wanted template.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Current,
+    Due,
+    Waiting,
+    Applied,
+    Restart(&'static str),
+}
+
+/// Resources by value, with requests defaulted as the API server does.
+#[derive(Debug, PartialEq, Eq)]
+struct Sizes {
+    requests: BTreeMap<String, u128>,
+    limits: BTreeMap<String, u128>,
+}
+
+impl Sizes {
+    fn of(resources: &ResourceRequirements) -> Self {
+        let parse =
+            |(name, size): (&String, &Quantity)| Some((name.clone(), amount::milli(&size.0)?));
+        let limits = || resources.limits.iter().flatten();
+        Self {
+            requests: limits()
+                .chain(resources.requests.iter().flatten())
+                .filter_map(parse)
+                .collect(),
+            limits: limits().filter_map(parse).collect(),
+        }
+    }
+
+    fn specified(pod: &Pod) -> Option<Self> {
+        let container = pod
+            .spec
+            .as_ref()?
+            .containers
+            .iter()
+            .find(|one| one.name == CONTAINER)?;
+        container.resources.as_ref().map(Self::of)
+    }
+
+    fn running(pod: &Pod) -> Option<Self> {
+        let all = pod.status.as_ref()?.container_statuses.as_ref()?;
+        let container = all.iter().find(|one| one.name == CONTAINER)?;
+        container
+            .resources
+            .as_ref()
+            .map(Self::of)
+            .or_else(|| Self::specified(pod))
+    }
+
+    fn guaranteed(&self) -> bool {
+        ["cpu", "memory"].into_iter().all(|name| {
+            self.limits.contains_key(name) && self.limits.get(name) == self.requests.get(name)
+        })
+    }
+
+    /// The page cache cannot shrink, and Kubernetes neither removes entries nor changes QoS classes.
+    fn can_become(&self, wanted: &Self) -> bool {
+        self.limits.get("memory") <= wanted.limits.get("memory")
+            && self.guaranteed() == wanted.guaranteed()
+            && self
+                .limits
+                .keys()
+                .all(|name| wanted.limits.contains_key(name))
+            && self
+                .requests
+                .keys()
+                .all(|name| wanted.requests.contains_key(name))
+    }
+}
+
+fn state(facts: Facts<'_>, ordinal: Ordinal) -> State {
+    let outdated = facts.observed.pods.get(&ordinal).is_some_and(|pod| {
+        // The spec may have been reverted in the middle of a resize.
+        let begun = facts.annotation(ordinal, labels::RESIZE).is_some();
+        !pod.terminating && (begun || pod.template_hash.as_deref() != Some(facts.template_hash))
+    });
+    if !outdated {
+        return State::Current;
+    }
+    in_place(facts, ordinal).unwrap_or(State::Restart("its template has changed"))
+}
+
+fn in_place(facts: Facts<'_>, ordinal: Ordinal) -> Option<State> {
+    facts.capacity(ordinal)?;
+    let pod = facts.observed.pod_objects.get(&ordinal)?;
+    let (wanted, running) = (Sizes::of(&facts.cluster.resources), Sizes::running(pod)?);
+    if facts.annotation(ordinal, labels::SHAPE_HASH)? != statefulset::shape_hash(facts.cluster)
+        || !running.can_become(&wanted)
+    {
+        return None;
+    }
+    let sent = Sizes::specified(pod)? == wanted;
+    if sent && running == wanted {
+        return Some(State::Applied);
+    }
+    let attempt = facts
+        .annotation(ordinal, labels::RESIZE)
+        .and_then(|text| text.strip_prefix(facts.template_hash));
+    let Some(attempt) = attempt.map(str::trim) else {
+        return Some(State::Due);
+    };
+    if attempt == labels::RESIZE_REFUSED {
+        return Some(State::Restart("its in-place resize was refused"));
+    }
+    let waited = facts.seconds_since(attempt.parse().ok()?);
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let pending = conditions.find(|one| one.type_ == "PodResizePending" && one.status == "True");
+    Some(match pending.and_then(|one| one.reason.as_deref()) {
+        _ if waited > TIMEOUT_SECONDS => State::Restart("its in-place resize timed out"),
+        _ if !sent => State::Due,
+        Some("Infeasible") => State::Restart("its in-place resize is infeasible"),
+        Some("Deferred") if waited > DEFERRED_SECONDS => {
+            State::Restart("its node has no room for an in-place resize")
+        }
+        _ => State::Waiting,
+    })
+}
+
+/// Why only a restart can bring the pod in line with the template.
+pub(super) fn needs_restart(facts: Facts<'_>, ordinal: Ordinal) -> Option<&'static str> {
+    match state(facts, ordinal) {
+        State::Restart(why) => Some(why),
+        State::Current => {
+            let capacity = facts.capacity(ordinal)?;
+            // A restart would undo someone else's resize.
+            let limits = Sizes::specified(facts.observed.pod_objects.get(&ordinal)?)?.limits;
+            let ours = limits == Sizes::of(&facts.cluster.resources).limits;
+            (ours && capacity.workers != capacity.target_workers)
+                .then_some("its worker count must change")
+        }
+        State::Due | State::Waiting | State::Applied => None,
+    }
+}
+
+pub(super) fn tasks(facts: Facts<'_>) -> Vec<Task> {
+    let unmarked = |ordinal| {
+        facts.capacity(ordinal).is_some() && facts.annotation(ordinal, labels::SHAPE_HASH).is_none()
+    };
+    facts
+        .ordinals()
+        .filter_map(|ordinal| match state(facts, ordinal) {
+            State::Current if unmarked(ordinal) => Some(Task::RecordShape(ordinal)),
+            State::Due => Some(Task::Resize(ordinal)),
+            State::Applied => Some(Task::FinishResize(ordinal)),
+            _ => None,
+        })
+        .collect()
+}
+
+/// Keeps the cluster Progressing until every resize is complete.
+pub(super) fn progress(facts: Facts<'_>) -> Verdict {
+    let resizing = facts.ordinals().find(|ordinal| {
+        matches!(
+            state(facts, *ordinal),
+            State::Due | State::Waiting | State::Applied
+        )
+    });
+    resizing.map_or(Verdict::Pass, |ordinal| {
+        let message = format!("pod {} is being resized in place", facts.pod(ordinal));
+        Verdict::Wait(Hold::new(Reason::Resizing, message))
+    })
+}

@@ -1,0 +1,69 @@
+//! Maintenance that interrupts no member. Tasks run alongside the plan's step, so a hold does not
+//! delay them and their failure does not delay a repair. Each is safe to repeat. Pure.
+
+use flower_api::ids::MemberId;
+
+use super::{Facts, Plan, Step, catch_up, compaction, expansion, resize, storage};
+use crate::{controller::raft_view::RaftView, names::Ordinal};
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Task {
+    /// Add the shape hash to an up-to-date pod that an older operator created.
+    RecordShape(Ordinal),
+    Resize(Ordinal),
+    /// Record that a resized pod matches the template.
+    FinishResize(Ordinal),
+    Tune {
+        ordinal: Ordinal,
+        member: MemberId,
+        bandwidth: u64,
+    },
+    CatchUp {
+        ordinal: Ordinal,
+        member: MemberId,
+    },
+    Compact {
+        ordinal: Ordinal,
+        member: MemberId,
+    },
+    /// Remove a request annotation that cannot be honored.
+    Decline {
+        ordinal: Ordinal,
+        request: &'static str,
+        why: &'static str,
+    },
+    /// `required` means that a spec change is waiting for it.
+    Expand {
+        ordinal: Ordinal,
+        bytes: u64,
+        required: bool,
+    },
+    /// Set or clear the storage changes that a claim has yet to undergo.
+    RecordChanges {
+        ordinal: Ordinal,
+        changes: Option<String>,
+    },
+    /// Delete the StatefulSet but not its pods. The next pass creates it with a new claim template.
+    RecreateStatefulSet,
+}
+
+/// The tasks of this pass.
+pub(crate) fn due(facts: Facts<'_>, view: Option<&RaftView>, plan: &Plan) -> Vec<Task> {
+    let mut tasks = Vec::new();
+    if !plan.apply {
+        return tasks;
+    }
+    tasks.extend(storage::tasks(facts));
+    tasks.extend(expansion::tasks(facts));
+    tasks.extend(catch_up::tune(facts));
+    if plan.step != Step::NoteGeneration {
+        tasks.extend(resize::tasks(facts));
+    }
+    if let Some(view) = view {
+        tasks.extend(catch_up::task(facts, view));
+        if plan.step == Step::None {
+            tasks.extend(compaction::task(facts, view));
+        }
+    }
+    tasks
+}

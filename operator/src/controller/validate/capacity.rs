@@ -1,0 +1,75 @@
+//! Validation of the catch-up, growth and compaction settings.
+
+use flower_api::capacity::{SNAPSHOT_BANDWIDTH, SNAPSHOT_BANDWIDTH_BYTES};
+
+use super::{MAX_VOLUME_BYTES, MIN_VOLUME_BYTES, Refusal, bytes_within};
+use crate::crd::FlowerClusterSpec;
+
+/// Capacity settings as numbers. A disabled feature is `None`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Policy {
+    pub(crate) volume_bytes: u64,
+    /// `None` if `spec.pod.env` sets the limit instead.
+    pub(crate) bandwidth: Option<u64>,
+    pub(crate) catch_up: Option<Lag>,
+    pub(crate) auto_grow: Option<Growth>,
+    pub(crate) compaction: Option<Bloat>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Lag {
+    pub entries: u64,
+    pub bytes: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Growth {
+    pub max_bytes: u64,
+    pub within_seconds: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Bloat {
+    pub ratio: f64,
+    pub min_file_bytes: u64,
+}
+
+pub(super) fn policy(spec: &FlowerClusterSpec) -> Result<Policy, Refusal> {
+    let (any, volume) = (0..=MAX_VOLUME_BYTES, MIN_VOLUME_BYTES..=MAX_VOLUME_BYTES);
+    let (catch_up, compaction) = (&spec.snapshot.catch_up, &spec.storage.compaction);
+    let in_env = spec
+        .pod
+        .env
+        .iter()
+        .any(|one| one.name == "FLOWER_SNAPSHOT_BANDWIDTH");
+    Ok(Policy {
+        volume_bytes: bytes_within("storage.size", &spec.storage.size, &volume)?,
+        bandwidth: match &spec.snapshot.bandwidth {
+            Some(limit) => Some(bytes_within(
+                "snapshot.bandwidth",
+                limit,
+                &SNAPSHOT_BANDWIDTH,
+            )?),
+            None => (!in_env).then_some(SNAPSHOT_BANDWIDTH_BYTES),
+        },
+        catch_up: catch_up.enabled.then_some(Lag {
+            entries: catch_up.lag_entries,
+            bytes: bytes_within("snapshot.catchUp.lagBytes", &catch_up.lag_bytes, &any)?,
+        }),
+        auto_grow: match &spec.storage.auto_grow {
+            Some(grow) => Some(Growth {
+                max_bytes: bytes_within("storage.autoGrow.maxSize", &grow.max_size, &volume)?,
+                within_seconds: u64::from(grow.within_days) * 86_400,
+            }),
+            None => None,
+        },
+        compaction: compaction.enabled.then_some(Bloat {
+            ratio: compaction.ratio,
+            min_file_bytes: bytes_within(
+                "storage.compaction.minFileSize",
+                &compaction.min_file_size,
+                &any,
+            )?,
+        }),
+    })
+}

@@ -1,0 +1,101 @@
+//! Rolling compaction of state files.
+
+use flower_api::capacity::CompactionResult;
+use serde_json::json;
+
+use super::support::world::World;
+
+fn bloat(world: &World, ordinal: u32) {
+    world.node(ordinal, |node| node.footprint.state_file_bytes = 800 << 20);
+}
+
+#[tokio::test]
+async fn members_are_compacted_one_at_a_time_and_the_leader_last() {
+    let mut world = World::sizable(json!({})).await;
+    (0..3).for_each(|at| bloat(&world, at));
+    world.nodes.0.lock().lose_next_answer = true;
+    for _ in 0..12 {
+        world.run(1).await;
+        world.restart_operator();
+        assert!(
+            (0..3)
+                .filter(|at| world.node(*at, |node| node.capacity.compaction.pending))
+                .count()
+                <= 1
+        );
+    }
+    assert_eq!(
+        world.calls("compact"),
+        [1, 2, 0].map(|at| format!("compact 10.0.0.{at}"))
+    );
+    assert_eq!(world.calls("transfer").len(), 1);
+    assert!(world.is("Ready") && world.published("Compacting"));
+}
+
+#[tokio::test]
+async fn a_request_overrides_the_conditions_for_automatic_compaction() {
+    for (replicas, settings) in [
+        (1, json!({})),
+        (3, json!({ "enabled": false })),
+        (3, json!({ "ratio": 900 })),
+        (3, json!({ "minFileSize": "1Gi" })),
+    ] {
+        let spec = json!({ "replicas": replicas, "storage": { "compaction": settings } });
+        let mut world = World::sizable(spec).await;
+        bloat(&world, 0);
+        world.settle().await;
+        assert!(world.calls("compact").is_empty());
+        world.request(0, "compact");
+        world.settle().await;
+        assert_eq!(
+            world.node(0, |node| node.footprint.state_file_bytes),
+            3 << 20
+        );
+    }
+}
+
+#[tokio::test]
+async fn failed_recent_and_fruitless_compactions_are_not_repeated() {
+    for (hours_ago, after_mib, failed, expected) in [
+        (2, 800, true, 0),
+        (7, 800, true, 1),
+        (7, 700, false, 0),
+        (0, 3, false, 0),
+        (2, 3, false, 1),
+    ] {
+        let mut world = World::sizable(json!({})).await;
+        bloat(&world, 1);
+        let last = CompactionResult {
+            at_ms: (1_800_000_000 - hours_ago * 3_600) * 1_000,
+            before_bytes: 800 << 20,
+            after_bytes: after_mib << 20,
+            stored_bytes: 1 << 20,
+            error: failed.then(|| "no space left".to_owned()),
+        };
+        world.node(1, |node| node.capacity.compaction.last = Some(last));
+        world.settle().await;
+        assert_eq!(
+            world.calls("compact").len(),
+            expected,
+            "{hours_ago} {after_mib}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_member_without_room_is_replaced_if_that_is_safe() {
+    for (class, removed, state) in [
+        ("rigid", 1, "AsDesired"),
+        ("deleted", 0, "CompactionBlocked"),
+    ] {
+        let mut world = World::sizable(json!({ "storage": { "storageClassName": class } })).await;
+        bloat(&world, 1);
+        world.node(1, |node| {
+            (node.free_bytes, node.capacity.compaction_needs_bytes) = (100 << 20, 200 << 20)
+        });
+        world.run(12).await;
+        world.assert_holds(state);
+        assert_eq!(world.calls("remove").len(), removed);
+        assert!(world.calls("compact").is_empty() && world.is("Ready"));
+    }
+}

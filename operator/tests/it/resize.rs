@@ -1,0 +1,120 @@
+//! Changes of `spec.resources`: in place where possible, by restart otherwise.
+
+use serde_json::{Value, json};
+
+use super::support::{
+    sizing::LONG_AGO,
+    world::{SET, World, pod},
+};
+
+fn limit(world: &World, limits: Value) {
+    world.edit(|spec| spec["resources"] = json!({ "limits": limits }));
+}
+
+fn resources(pod: &mut Value) -> &mut Value {
+    &mut pod["spec"]["containers"][0]["resources"]
+}
+
+/// Settles, checks that the pods match the template, and says which of them were restarted.
+async fn restarted(world: &mut World, before: &[Value]) -> Vec<bool> {
+    world.settle().await;
+    let template = &mut world.api.get(SET).unwrap()["spec"]["template"];
+    for ordinal in 0..3 {
+        let mut pod = world.api.get(&pod(ordinal)).unwrap();
+        assert_eq!(resources(&mut pod)["limits"], resources(template)["limits"]);
+        // An older operator restarts any pod with another hash.
+        assert_eq!(
+            pod["metadata"]["annotations"],
+            template["metadata"]["annotations"]
+        );
+    }
+    world
+        .uids("pods")
+        .iter()
+        .map(|uid| !before.contains(uid))
+        .collect()
+}
+
+#[tokio::test]
+async fn only_supported_changes_are_made_in_place() {
+    for (limits, new_image, old_nodes, restart) in [
+        (json!({ "memory": "1Gi" }), false, false, false),
+        (json!({ "memory": "1Gi" }), true, false, true),
+        (json!({ "memory": "1Gi" }), false, true, true),
+        (json!({ "memory": "400Mi" }), false, false, true),
+        (json!({ "memory": "1Gi", "cpu": 2 }), false, false, true),
+    ] {
+        let mut world = World::sizable(json!({})).await;
+        world.nodes.0.lock().reports_capacity = !old_nodes;
+        let before = world.uids("pods");
+        limit(&world, limits.clone());
+        if new_image {
+            world.edit(|spec| spec["image"] = json!("flower:2"));
+        }
+        assert_eq!(
+            restarted(&mut world, &before).await,
+            [restart; 3],
+            "{limits}"
+        );
+        assert_eq!(world.published("PodResized"), !restart);
+    }
+}
+
+#[tokio::test]
+async fn refused_infeasible_and_long_deferred_resizes_restart_the_pod() {
+    let mut world = World::sizable(json!({})).await;
+    let before = world.uids("pods");
+    world.resizes_stall = true;
+    world
+        .api
+        .0
+        .lock()
+        .failures
+        .push_back(("-0/resize".into(), "PATCH".into(), 422));
+    limit(&world, json!({ "memory": "1Gi" }));
+    world.run(2).await;
+    for (ordinal, reason) in [(1, "Infeasible"), (2, "Deferred")] {
+        let condition = json!({ "type": "PodResizePending", "status": "True", "reason": reason });
+        world.change(&pod(ordinal), |pod| {
+            pod["status"]["conditions"] = json!([condition])
+        });
+    }
+    world.run(10).await;
+    world.assert_holds("Resizing: pod orders-g0-2");
+    world.change(&pod(2), |pod| {
+        let annotation = &mut pod["metadata"]["annotations"]["flowerdb.dev/resize"];
+        let (hash, _) = annotation.as_str().unwrap().split_once(' ').unwrap();
+        *annotation = json!(format!("{hash} {LONG_AGO}"));
+    });
+    assert_eq!(restarted(&mut world, &before).await, [true; 3]);
+}
+
+#[tokio::test]
+async fn a_pending_resize_is_withdrawn_when_the_spec_is_reverted() {
+    let mut world = World::sizable(json!({})).await;
+    let before = world.uids("pods");
+    world.resizes_stall = true;
+    limit(&world, json!({ "memory": "1Gi" }));
+    world.run(3).await;
+    limit(&world, json!({ "memory": "512Mi" }));
+    assert_eq!(restarted(&mut world, &before).await, [false; 3]);
+}
+
+#[tokio::test]
+async fn a_new_worker_count_restarts_a_pod_unless_someone_else_resized_it() {
+    let mut world = World::sizable(json!({})).await;
+    let before = world.uids("pods");
+    world.change(&pod(2), |pod| {
+        resources(pod)["limits"]["memory"] = json!("4Gi")
+    });
+    for ordinal in [1, 2] {
+        world.node(ordinal, |node| node.capacity.target_workers = 8);
+    }
+    world.settle().await;
+    assert_eq!(world.node(1, |node| node.capacity.workers), 8);
+    assert_eq!(world.uids("pods")[2], before[2]);
+    assert_eq!(
+        resources(&mut world.api.get(&pod(2)).unwrap())["limits"]["memory"],
+        "4Gi"
+    );
+}

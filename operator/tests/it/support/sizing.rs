@@ -1,0 +1,112 @@
+//! StorageClasses, volume expansion and in-place pod resizes for the fake cluster.
+
+use serde_json::{Value, json};
+
+use super::{
+    admin::Node,
+    world::{World, address, claim, pod},
+};
+
+/// Long before the world's fixed clock.
+pub const LONG_AGO: &str = "2026-06-01T00:00:00Z";
+
+impl World {
+    /// A ready cluster whose nodes report capacity. The default class `elastic` can expand volumes,
+    /// and `rigid` cannot.
+    pub async fn sizable(spec: Value) -> Self {
+        let mut world = Self::new(spec);
+        world.nodes.0.lock().reports_capacity = true;
+        for (name, elastic) in [("elastic", true), ("rigid", false)] {
+            let default =
+                json!({ "storageclass.kubernetes.io/is-default-class": elastic.to_string() });
+            let class = json!({
+                "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "provisioner": "test",
+                "metadata": { "name": name, "annotations": default },
+                "allowVolumeExpansion": elastic,
+            });
+            world
+                .api
+                .put(&format!("storage.k8s.io/v1/storageclasses/{name}"), class);
+        }
+        world.settle().await;
+        world.nodes.0.lock().log.clear();
+        world
+    }
+
+    /// Applies requested sizes, as the kubelet and a volume resizer would.
+    pub(super) fn resize(&self, ordinal: u32) {
+        self.change(&pod(ordinal), |pod| {
+            let resources = pod["spec"]["containers"][0]["resources"].clone();
+            if let Some(container) = pod.pointer_mut("/status/containerStatuses/0") {
+                container["resources"] = resources;
+            }
+        });
+        if self
+            .api
+            .get(&claim(ordinal))
+            .is_some_and(|claim| claim["spec"].is_object())
+        {
+            self.change(&claim(ordinal), |claim| {
+                claim["status"]["capacity"] = claim["spec"]["resources"]["requests"].clone()
+            });
+        }
+    }
+
+    pub fn node<T>(&self, ordinal: u32, with: impl FnOnce(&mut Node) -> T) -> T {
+        with(
+            self.nodes
+                .0
+                .lock()
+                .nodes
+                .get_mut(&address(ordinal))
+                .expect("a node"),
+        )
+    }
+
+    /// Sets `flowerdb.dev/REQUEST=true` on a pod, if it exists.
+    pub fn request(&self, ordinal: u32, request: &str) {
+        if self.api.get(&pod(ordinal)).is_some() {
+            self.change(&pod(ordinal), |pod| {
+                pod["metadata"]["annotations"][format!("flowerdb.dev/{request}")] = json!("true")
+            });
+        }
+    }
+
+    /// Every claim as `REQUEST CLASS`.
+    pub fn volumes(&self) -> Vec<String> {
+        (0..7)
+            .filter_map(|ordinal| {
+                let spec = &self.api.get(&claim(ordinal))?["spec"];
+                let size = spec["resources"]["requests"]["storage"].as_str()?;
+                Some(format!("{size} {}", spec["storageClassName"].as_str()?))
+            })
+            .collect()
+    }
+
+    /// The logged admin calls that start with `name`.
+    pub fn calls(&self, name: &str) -> Vec<String> {
+        self.nodes
+            .0
+            .lock()
+            .log
+            .iter()
+            .filter(|call| call.starts_with(name))
+            .cloned()
+            .collect()
+    }
+
+    pub fn published(&self, reason: &str) -> bool {
+        self.api
+            .0
+            .lock()
+            .objects
+            .values()
+            .any(|object| object["reason"] == reason)
+    }
+
+    #[track_caller]
+    pub fn assert_holds(&self, text: &str) {
+        let said = self.condition("Progressing");
+        assert!(said.contains(text), "{said}");
+    }
+}
