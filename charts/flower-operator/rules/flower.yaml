@@ -28,6 +28,15 @@ groups:
           summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
           description: Only a bare majority of the voters is healthy. One more failure stops mutations.
           runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
+      - alert: FlowerDiskFillingUp
+        expr: flower_disk_until_full_seconds < 4 * 86400
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is filling up
+          description: At the current growth, it will be full in {{ $value | humanizeDuration }}.
+          runbook_url: RUNBOOKS/FlowerDiskFillingUp.md
       - alert: FlowerDiskFull
         expr: flower_disk_free_bytes < 2 * flower_disk_reserve_bytes
         for: 5m

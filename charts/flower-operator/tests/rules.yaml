@@ -174,3 +174,21 @@ tests:
               summary: The Flower operator is down
               description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
               runbook_url: RUNBOOKS/FlowerOperatorDown.md
+  - name: DiskFillingUp
+    interval: 1m
+    input_series:
+      - series: flower_disk_until_full_seconds{namespace="shop", pod="orders-g0-0"}
+        values: 172800x70 stale
+      - series: flower_disk_until_full_seconds{namespace="shop", pod="orders-g0-1"}
+        values: 3600x30 864000x50
+    alert_rule_test:
+      - { eval_time: 30m, alertname: FlowerDiskFillingUp, exp_alerts: [] }
+      - eval_time: 65m
+        alertname: FlowerDiskFillingUp
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, pod: orders-g0-0 }
+            exp_annotations:
+              summary: The volume of shop/orders-g0-0 is filling up
+              description: At the current growth, it will be full in 2d 0h 0m 0s.
+              runbook_url: RUNBOOKS/FlowerDiskFillingUp.md
+      - { eval_time: 75m, alertname: FlowerDiskFillingUp, exp_alerts: [] }
