@@ -137,7 +137,7 @@ fn misuses(app: &str) {
     for part in [
         "error: derived value age, line 3: Date.now() is not allowed",
         "onError \"reject\" without materialize",
-        " of 20000 gas",
+        " of 20000\n",
     ] {
         assert!(said.contains(part), "{part}: {said}");
     }
