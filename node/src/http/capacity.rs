@@ -71,7 +71,7 @@ pub(super) async fn tune(State(front): State<Front>, request: Request) -> Respon
         if !SNAPSHOT_BANDWIDTH.contains(&call.snapshot_bandwidth_bytes) {
             let (low, high) = SNAPSHOT_BANDWIDTH.into_inner();
             let why = format!("snapshotBandwidthBytes must be from {low} to {high}");
-            return Err(Problem::new(400, wire::code::BAD_REQUEST, "Bad request", why).into());
+            return Err(Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why).into());
         }
         service
             .consensus
