@@ -239,7 +239,7 @@ mod tests {
         assert_eq!((pace.rows, pace.stuck), (2, 0));
         (0..4).for_each(|_| pace.too_large(&over));
         let why = pace.hopeless.clone().unwrap();
-        let expected = "it read too much; FLOWER_LIMIT_BUILD_ROWS_READ allows more";
+        let expected = "it read too much; raise FLOWER_LIMIT_BUILD_ROWS_READ";
         assert!(why.ends_with(expected), "{why}");
         (0..40).for_each(|_| pace.made(SHORT / 4, true));
         assert_eq!(pace.rows, PAGE_ROWS);

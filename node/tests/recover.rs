@@ -43,7 +43,7 @@ fn is_given_up(report: &Report) -> bool {
 fn is_refused_while_there_is_a_leader(node: &Node, head: u64) {
     let (code, told) = recover(node, None);
     assert!(
-        code == 0 && told.contains("refused now: the group has a leader"),
+        code == 0 && told.contains("recovery would be refused: the group has a leader"),
         "{told}"
     );
     let (code, told) = recover(node, Some(head));

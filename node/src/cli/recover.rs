@@ -149,7 +149,10 @@ mod tests {
         assert!(shown.contains("--accept-loss-after 41"), "{shown}");
         assert!(shown.contains("no connection"), "{shown}");
         let shown = text(&survey(Some("a majority answers")), false);
-        assert!(shown.contains("refused now: a majority answers"), "{shown}");
+        assert!(
+            shown.contains("recovery would be refused: a majority answers"),
+            "{shown}"
+        );
         assert!(!shown.contains("--accept-loss-after"), "{shown}");
     }
 }
