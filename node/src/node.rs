@@ -46,7 +46,7 @@ enum Stage {
     Copied(Arc<Copied>),
     Broken {
         why: String,
-        identity: Option<flower_store::Identity>,
+        identity: Option<Box<flower_store::Identity>>,
         group: flower_api::GroupId,
     },
 }
@@ -70,7 +70,7 @@ impl Node {
                 tracing::error!(%why, "the data directory is unusable; this node stays out of the group");
                 Stage::Broken {
                     why,
-                    identity,
+                    identity: identity.map(Box::new),
                     group,
                 }
             }

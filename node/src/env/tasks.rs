@@ -135,12 +135,12 @@ mod tests {
         tasks.spawn("early", async { Ok(()) });
         assert_eq!(
             tasks.fatal().await.to_string(),
-            "task 'early' ended unasked"
+            "task 'early' ended unexpectedly"
         );
         tasks.fail(Fatal::new("later"));
         assert_eq!(
             tasks.fatal().await.to_string(),
-            "task 'early' ended unasked"
+            "task 'early' ended unexpectedly"
         );
     }
 
