@@ -69,9 +69,7 @@ async fn restart_clusters(paths: &Paths) -> Result<()> {
             if let [namespace, name] = line.split_whitespace().collect::<Vec<_>>()[..] {
                 let set = format!("statefulset/{name}");
                 kubectl(paths, &["-n", namespace, "rollout", "restart", &set]).await?;
-                note(&format!(
-                    "{namespace}/{name} runs another image: it is restarted"
-                ));
+                note(&format!("restarting {namespace}/{name} for the new image"));
             }
         }
     }

@@ -47,7 +47,7 @@ pub async fn down(paths: &Paths) -> Result<()> {
             "{} processes without a pid file: {left:?}",
             left.len()
         ));
-        kill_all(&left, "what else was started").await?;
+        kill_all(&left, "remaining processes").await?;
     }
     step("mounts and loop devices", async {
         unmount(paths).await?;
@@ -198,14 +198,18 @@ async fn detach_loops(paths: &Paths) -> Result<()> {
     for device in ours().await? {
         run("losetup", &["-d", &device]).await?;
     }
-    wait_for("loop devices go", Duration::from_secs(15), || async {
-        let left = ours().await?;
-        if left.is_empty() {
-            Ok(())
-        } else {
-            bail!("{left:?} are still there")
-        }
-    })
+    wait_for(
+        "loop devices are detached",
+        Duration::from_secs(15),
+        || async {
+            let left = ours().await?;
+            if left.is_empty() {
+                Ok(())
+            } else {
+                bail!("{left:?} are still there")
+            }
+        },
+    )
     .await
 }
 

@@ -160,7 +160,7 @@ fn pass_through(paths: &Paths, program: &str, args: &[String]) -> Result<ExitCod
     let config = paths.kubeconfig("admin");
     ensure!(
         config.exists(),
-        "there is no cluster; `cargo e2e up` makes one"
+        "no cluster is running; start one with `cargo e2e up`"
     );
     let mut command = std::process::Command::new(programs::path(program)?);
     command.args(args).env("KUBECONFIG", config);

@@ -36,7 +36,7 @@ pub fn is_up(paths: &Paths) -> bool {
 /// Prints it.
 pub async fn show(paths: &Paths) -> Result<()> {
     if !paths.state().exists() {
-        println!("nothing is up; `cargo e2e up` brings it up");
+        println!("no cluster is running; start one with `cargo e2e up`");
         return Ok(());
     }
     println!("{:<26}{:>8}{:>12}  log", "program", "pid", "memory");
@@ -66,7 +66,7 @@ pub async fn show(paths: &Paths) -> Result<()> {
         let args = [args, &["--request-timeout=5s"]].concat();
         let text = kubectl(paths, &args)
             .await
-            .unwrap_or_else(|error| format!("not to be had: {error:#}"));
+            .unwrap_or_else(|error| format!("unavailable: {error:#}"));
         let text = if text.trim().is_empty() {
             "none"
         } else {

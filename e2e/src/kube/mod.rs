@@ -38,7 +38,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
     })
     .await?;
     step("controllers and scheduler", controllers::up(paths)).await?;
-    step("containerd, one a node", async {
+    step("containerd on each node", async {
         let archive = paths.at("images/pause.tar")?;
         image::pause(&programs::path("pause")?, containerd::PAUSE_IMAGE, &archive)?;
         for node in Node::ALL {
@@ -118,7 +118,7 @@ pub async fn client(paths: &Paths) -> Result<kube::Client> {
     let file = paths.kubeconfig("admin");
     ensure!(
         file.exists(),
-        "there is no cluster; `cargo e2e up` makes one"
+        "no cluster is running; start one with `cargo e2e up`"
     );
     let kubeconfig = kube::config::Kubeconfig::read_from(&file)?;
     let options = kube::config::KubeConfigOptions::default();

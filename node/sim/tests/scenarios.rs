@@ -1,4 +1,4 @@
-//! Bugs that others met, and that this project's predecessor met, each as a world in which it
+//! Known bugs of replicated databases, each as a simulation in which it
 //! would show: whether it bites this design or not. The observer of campaigns looks on.
 
 use std::time::Duration;
@@ -26,7 +26,7 @@ fn each_seed(scenario: impl Fn(u64) -> Result<(), String> + Copy + Send + Sync +
     }
 }
 
-/// The predecessor's first: a member that gets an image for longer than an election takes
+/// A member that gets an image for longer than an election takes
 /// began elections, each of which restarted the image, so that it never caught up.
 #[test]
 fn an_image_that_takes_longer_than_an_election_arrives() {
@@ -52,7 +52,7 @@ fn an_image_that_takes_longer_than_an_election_arrives() {
     });
 }
 
-/// The predecessor's second: a leader that was started again took up its term with an older log
+/// A leader that was started again took up its term with an older log
 /// than its followers had.
 #[test]
 fn a_leader_that_starts_again_must_be_elected_anew() {
