@@ -38,7 +38,7 @@ spec:
     - jsonPath: .status.footprint.summary
       name: Footprint
       type: string
-    - jsonPath: .spec.storage.size
+    - jsonPath: .status.storage
       name: Storage
       type: string
     - jsonPath: .metadata.creationTimestamp
@@ -57,19 +57,19 @@ spec:
             description: A replicated Flower database.
             properties:
               app:
-                description: The application to run. Without it, `flower deploy` decides.
+                description: The application to deploy. If absent, deploy with `flower deploy`.
                 nullable: true
                 properties:
                   bundle:
                     description: |-
-                      Where its bundle is. Each change of it is deployed; `flower deploy` is refused
-                      while this is set.
+                      Source of the bundle. Every change is deployed, and `flower deploy` is rejected while this
+                      is set.
                     properties:
                       configMapKeyRef:
                         description: A key of a ConfigMap in the same namespace.
                         properties:
                           key:
-                            description: Key in its data.
+                            description: Key under the ConfigMap's `data`.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -79,7 +79,7 @@ spec:
                             minLength: 1
                             type: string
                             x-kubernetes-validations:
-                            - message: 'this is no object''s name: use lower-case letters, digits, ''-'' and ''.'''
+                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
                               rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                         required:
                         - key
@@ -93,87 +93,108 @@ spec:
                 type: object
               auth:
                 default: {}
-                description: Tokens of clients, administrators and peers.
+                description: Client, admin and peer tokens.
                 properties:
                   secretName:
                     description: |-
-                      A Secret in the same namespace with the keys `client`, `admin` and `peer`, one token
-                      a line (several for rotation). When absent, `NAME-auth` is generated.
+                      A Secret in the same namespace with the keys `client`, `admin` and `peer`, each with one
+                      token per line. If absent, `NAME-auth` is generated.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     type: string
                     x-kubernetes-validations:
-                    - message: 'this is no object''s name: use lower-case letters, digits, ''-'' and ''.'''
+                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
               cache:
                 default:
                   mode: Auto
                   headroomPercent: 20
-                description: Sizes of the caches.
+                description: Cache sizing.
                 properties:
                   headroomPercent:
                     default: 20
-                    description: Part of the limit left to the kernel's file cache and to peaks, in percent.
+                    description: Percentage of the memory limit reserved for the kernel's file cache and usage peaks.
                     format: int32
                     maximum: 80.0
                     minimum: 5.0
                     type: integer
                   mode:
                     default: Auto
-                    description: 'Auto: from the memory limit, after fixed parts and headroom. Fixed: as given.'
+                    description: '`Auto` derives the cache sizes from the memory limit; `Fixed` uses the sizes given here.'
                     enum:
                     - Auto
                     - Fixed
                     type: string
                   pageCacheBytes:
-                    description: Page cache of the state's file, with mode Fixed.
+                    description: Size of the database page cache. Requires mode `Fixed`.
                     maxLength: 32
                     nullable: true
-                    pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
                     x-kubernetes-int-or-string: true
                   valueCacheBytes:
-                    description: Cache of parsed values, with mode Fixed.
+                    description: Size of the parsed-value cache. Requires mode `Fixed`.
                     maxLength: 32
                     nullable: true
-                    pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
                     x-kubernetes-int-or-string: true
                 type: object
                 x-kubernetes-validations:
-                - message: cache.mode Fixed needs cache.pageCacheBytes and cache.valueCacheBytes
+                - message: cache.mode Fixed requires cache.pageCacheBytes and cache.valueCacheBytes
                   rule: self.mode != 'Fixed' || (has(self.pageCacheBytes) && has(self.valueCacheBytes))
-                - message: 'cache.mode Auto sizes the caches from resources.limits.memory: set cache.mode to Fixed to give sizes'
+                - message: cache.pageCacheBytes and cache.valueCacheBytes require cache.mode Fixed
                   rule: self.mode != 'Auto' || (!has(self.pageCacheBytes) && !has(self.valueCacheBytes))
+              commonAnnotations:
+                additionalProperties:
+                  type: string
+                description: |-
+                  Annotations for every generated object, including pods, claims and the generated Secret.
+                  Changing them restarts no pod.
+                maxProperties: 64
+                type: object
+                x-kubernetes-validations:
+                - message: annotations under flowerdb.dev/ are reserved for the operator
+                  rule: self.all(key, !key.startsWith('flowerdb.dev/'))
+              commonLabels:
+                additionalProperties:
+                  type: string
+                description: |-
+                  Labels for every generated object, including pods, claims and the generated Secret.
+                  Changing them restarts no pod.
+                maxProperties: 64
+                type: object
+                x-kubernetes-validations:
+                - message: labels under flowerdb.dev/ and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator
+                  rule: self.all(key, !key.startsWith('flowerdb.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component', 'app.kubernetes.io/managed-by']))
               image:
                 description: |-
-                  Image of the node. By default the last one that was rolled out, at first that of the
-                  operator's version when the cluster was made. It is recorded in the status: neither
-                  upgrading the operator nor removing this field restarts a cluster.
+                  Container image of the database. Defaults to `status.image`, or to the operator's default
+                  for a new cluster, so neither upgrading the operator nor removing this field restarts pods.
                 maxLength: 512
                 minLength: 1
                 nullable: true
                 type: string
               imagePullPolicy:
                 default: IfNotPresent
-                description: When the image is pulled.
+                description: Image pull policy.
                 enum:
                 - Always
                 - IfNotPresent
                 - Never
                 type: string
               imagePullSecrets:
-                description: Secrets to pull the image with.
+                description: Image pull Secrets.
                 items:
                   description: A name of an object in the same namespace.
                   properties:
                     name:
-                      description: The name.
+                      description: Name of the object.
                       maxLength: 253
                       minLength: 1
                       type: string
                       x-kubernetes-validations:
-                      - message: 'this is no object''s name: use lower-case letters, digits, ''-'' and ''.'''
+                      - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
                         rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                   required:
                   - name
@@ -183,7 +204,7 @@ spec:
               monitoring:
                 default:
                   podMonitor: true
-                description: Monitoring objects.
+                description: Prometheus integration.
                 properties:
                   labels:
                     additionalProperties:
@@ -192,18 +213,18 @@ spec:
                     type: object
                   podMonitor:
                     default: true
-                    description: Make a PodMonitor where its CRD exists.
+                    description: Creates a PodMonitor if its CRD is installed.
                     type: boolean
                 type: object
               paused:
                 default: false
                 description: |-
-                  Stop acting: objects and members stay as they are until this is false again. Only
-                  `volumeClaims.whenDeleted: Retain` is carried out meanwhile.
+                  Suspends reconciliation. The status is still updated, and `volumeClaims.whenDeleted` still
+                  applies.
                 type: boolean
               pod:
                 default: {}
-                description: Additions to the pods.
+                description: Pod template settings.
                 properties:
                   affinity:
                     description: Affinity. By default, pods of a group prefer different nodes.
@@ -602,31 +623,31 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Annotations.
+                    description: Additional pod annotations. Changing them restarts the pods.
                     maxProperties: 64
                     type: object
                     x-kubernetes-validations:
-                    - message: annotations under flowerdb.dev/ are the operator's
+                    - message: annotations under flowerdb.dev/ are reserved for the operator
                       rule: self.all(key, !key.startsWith('flowerdb.dev/'))
                   env:
                     description: |-
-                      Environment variables of the node, such as `FLOWER_LOG`. Those that the operator
-                      sets itself cannot be given.
+                      Additional environment variables, such as `FLOWER_LOG`. Variables that the operator manages
+                      are rejected.
                     items:
                       description: An environment variable of the node's container.
                       properties:
                         name:
-                          description: Its name.
+                          description: Name of the variable.
                           maxLength: 253
                           minLength: 1
                           type: string
                         value:
-                          description: Its value.
+                          description: Value of the variable.
                           maxLength: 32768
                           nullable: true
                           type: string
                         valueFrom:
-                          description: A source of its value instead.
+                          description: Source of the value, as an alternative to `value`.
                           nullable: true
                           properties:
                             configMapKeyRef:
@@ -681,16 +702,16 @@ spec:
                     maxItems: 64
                     type: array
                     x-kubernetes-validations:
-                    - message: this variable is the operator's, which sets it from another field of the spec or relies on its default; see the reference of FlowerCluster
+                    - message: pod.env contains a variable that is reserved for the operator; see the FlowerCluster reference
                       rule: self.all(one, !(one.name in ['POD_NAME', 'FLOWER_DATA', 'FLOWER_NAME', 'FLOWER_GROUP', 'FLOWER_ADVERTISE', 'FLOWER_AUTH_DIR', 'FLOWER_CACHE_MODE', 'FLOWER_PAGE_CACHE_BYTES', 'FLOWER_VALUE_CACHE_BYTES', 'FLOWER_HEADROOM_PERCENT', 'FLOWER_SNAPSHOT_AFTER_LOG_BYTES', 'FLOWER_RECEIPT_RETENTION_MS', 'FLOWER_LOG_FORMAT', 'FLOWER_STOP_GRACE_MS', 'FLOWER_LISTEN', 'FLOWER_CLIENT_PORT', 'FLOWER_PEER_PORT', 'FLOWER_ADMIN_PORT', 'FLOWER_MEMORY_LIMIT_BYTES']))
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels.
+                    description: Additional pod labels. Changing them restarts the pods.
                     maxProperties: 64
                     type: object
                     x-kubernetes-validations:
-                    - message: labels under flowerdb.dev/ and app.kubernetes.io/ are the operator's
+                    - message: labels under flowerdb.dev/ and app.kubernetes.io/ are reserved for the operator
                       rule: self.all(key, !key.startsWith('flowerdb.dev/') && !key.startsWith('app.kubernetes.io/'))
                   nodeSelector:
                     additionalProperties:
@@ -703,6 +724,34 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                  securityContext:
+                    description: |-
+                      User and group IDs of the pods. If absent, all three are 65532. If present, only the
+                      listed IDs are set: use `{}` where the platform assigns them, as OpenShift does.
+                    nullable: true
+                    properties:
+                      fsGroup:
+                        description: Group that owns the data volume.
+                        format: int32
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                        maximum: 2147483647
+                      runAsGroup:
+                        description: Primary group ID of the process.
+                        format: int32
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                        maximum: 2147483647
+                      runAsUser:
+                        description: User ID of the process. Must not be root.
+                        format: int32
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                        maximum: 2147483647
+                    type: object
                   tolerations:
                     description: Tolerations.
                     items:
@@ -721,7 +770,7 @@ spec:
                           type: string
                     type: array
                   topologySpreadConstraints:
-                    description: How pods are spread over zones and nodes.
+                    description: Topology spread constraints. By default, pods prefer different zones.
                     items:
                       type: object
                       properties:
@@ -779,46 +828,42 @@ spec:
               receipts:
                 default:
                   retention: 24h
-                description: Stored outcomes of mutations.
+                description: 'Receipts: the stored mutation results that make retries idempotent.'
                 properties:
                   retention:
                     default: 24h
-                    description: |-
-                      How long a mutation's outcome is kept under its idempotency key: hours, minutes and
-                      seconds, as in 24h or 1h30m.
+                    description: How long a mutation's result is kept under its idempotency key, such as 24h or 1h30m.
                     maxLength: 16
                     pattern: ^([0-9]+[hms])+$
                     type: string
                 type: object
               replicas:
                 default: 3
-                description: 'Voters of the Raft group: 1, 3, 5 or 7.'
+                description: 'Number of voting replicas: 1, 3, 5 or 7.'
                 format: int32
                 maximum: 7.0
                 minimum: 1.0
                 type: integer
                 x-kubernetes-validations:
-                - message: 'replicas must be 1, 3, 5 or 7: an even number of voters survives no more failures than one less'
+                - message: replicas must be 1, 3, 5 or 7, because an even count adds no fault tolerance
                   rule: self in [1, 3, 5, 7]
               resources:
                 default: {}
-                description: |-
-                  Resources of the node's container. `limits.memory` is what the caches are sized
-                  from; request and limit default to 512Mi.
+                description: Resources of the database container. The memory request and limit default to 512Mi.
                 properties:
                   limits:
                     additionalProperties:
                       maxLength: 32
-                      pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
-                      x-kubernetes-int-or-string: true
-                    description: What may be used. `memory` is split into the caches.
+                      pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Resource limits, as in a Pod. Caches are sized from `memory`.
                     type: object
                   requests:
                     additionalProperties:
                       maxLength: 32
-                      pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
-                      x-kubernetes-int-or-string: true
-                    description: What is reserved.
+                      pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                      x-kubernetes-preserve-unknown-fields: true
+                    description: Resource requests, as in a Pod.
                     type: object
                 type: object
               service:
@@ -829,11 +874,11 @@ spec:
                   annotations:
                     additionalProperties:
                       type: string
-                    description: Its annotations.
+                    description: Service annotations.
                     type: object
                   type:
                     default: ClusterIP
-                    description: Its type.
+                    description: Service type.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -843,47 +888,132 @@ spec:
               snapshot:
                 default:
                   afterLogBytes: 16Mi
-                description: Snapshots and the log.
+                  catchUp:
+                    enabled: true
+                    lagEntries: 10000
+                    lagBytes: 32Mi
+                description: Raft log compaction and snapshot transfers.
                 properties:
                   afterLogBytes:
                     default: 16Mi
-                    description: A snapshot is announced and the log purged after so many bytes of log.
+                    description: The log is compacted after it grows by this many bytes.
                     maxLength: 32
-                    pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
                     x-kubernetes-int-or-string: true
+                  bandwidth:
+                    description: |-
+                      Limit on snapshot transfers per second, from 1Mi to 100Gi; 256Mi when absent. Changing it
+                      restarts no pod.
+                    maxLength: 32
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                    x-kubernetes-int-or-string: true
+                  catchUp:
+                    default:
+                      enabled: true
+                      lagEntries: 10000
+                      lagBytes: 32Mi
+                    description: Automatic snapshot catch-up.
+                    properties:
+                      enabled:
+                        default: true
+                        description: Sends a snapshot to a follower beyond either threshold, if that is smaller than its backlog.
+                        type: boolean
+                      lagBytes:
+                        default: 32Mi
+                        description: Lag threshold in estimated log bytes.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      lagEntries:
+                        default: 10000
+                        description: Lag threshold in log entries.
+                        format: int64
+                        minimum: 1.0
+                        type: integer
+                    type: object
                 type: object
               storage:
                 default:
                   size: 10Gi
-                description: The volume of each replica.
+                  compaction:
+                    enabled: true
+                    ratio: 4.0
+                    minFileSize: 64Mi
+                description: Persistent volume of each replica.
                 properties:
+                  autoGrow:
+                    description: Expands claims by half before they fill up. Disabled when absent.
+                    nullable: true
+                    properties:
+                      maxSize:
+                        description: Claims are not expanded automatically beyond this size.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      withinDays:
+                        default: 7
+                        description: A volume that is more than half used grows if it is forecast to fill within this many days.
+                        format: int32
+                        maximum: 3650.0
+                        minimum: 1.0
+                        type: integer
+                    required:
+                    - maxSize
+                    type: object
+                  compaction:
+                    default:
+                      enabled: true
+                      ratio: 4.0
+                      minFileSize: 64Mi
+                    description: Automatic compaction of the state file.
+                    properties:
+                      enabled:
+                        default: true
+                        description: Compacts by rolling restart. Has no effect with one replica.
+                        type: boolean
+                      minFileSize:
+                        default: 64Mi
+                        description: Smaller files are not compacted automatically.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      ratio:
+                        default: 4.0
+                        description: A file is compacted when it exceeds its stored bytes by this factor.
+                        format: double
+                        minimum: 1.0
+                        type: number
+                    type: object
                   size:
                     default: 10Gi
-                    description: Size of each volume. Immutable until volumes can grow.
+                    description: |-
+                      Size of each volume, from 128Mi to 1Pi. Raising it expands the claims where possible; other
+                      changes replace the members one at a time.
                     maxLength: 32
-                    pattern: ^[0-9]+(\.[0-9]+)?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
                     x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: storage.size must be between 128Mi and 1Pi; for mebibytes write Mi, as in 500Mi (500m is half a byte)
+                      rule: '(self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''128Mi'')) >= 0 && (self == string(self) ? quantity(self) : quantity(''0'').add(int(self))).compareTo(quantity(''1Pi'')) <= 0'
                   storageClassName:
-                    description: StorageClass; the cluster's default when absent. Immutable.
+                    description: |-
+                      StorageClass; the cluster's default when absent. Naming another one replaces the members
+                      one at a time.
                     maxLength: 253
                     nullable: true
                     type: string
                 type: object
-                x-kubernetes-validations:
-                - message: 'storage.size cannot be changed yet: volumes do not grow in this version; make a new cluster of the size and move the data'
-                  rule: self.size == oldSelf.size
-                - message: 'storage.storageClassName cannot be changed: it is fixed when the volumes are made'
-                  rule: has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               volumeClaims:
                 default:
                   whenDeleted: Retain
-                description: What becomes of the volumes.
+                description: Retention of volume claims.
                 properties:
                   whenDeleted:
                     default: Retain
                     description: |-
-                      When the FlowerCluster is deleted. A generated Secret goes the way that stood here
-                      when it was generated.
+                      Whether the claims and the generated Secret are kept or deleted when the FlowerCluster is
+                      deleted.
                     enum:
                     - Retain
                     - Delete
@@ -891,15 +1021,15 @@ spec:
                 type: object
             type: object
           status:
-            description: What the operator saw and did.
+            description: Observed state of the cluster.
             nullable: true
             properties:
               app:
-                description: The application.
+                description: Hashes of the active and the desired bundle.
                 nullable: true
                 properties:
                   hash:
-                    description: Hash (SHA-256) of the bundle that runs.
+                    description: SHA-256 of the active bundle.
                     nullable: true
                     type: string
                   wantedHash:
@@ -908,7 +1038,7 @@ spec:
                     type: string
                 type: object
               clusterId:
-                description: Identity of the database, minted before its one bootstrap and kept on every volume.
+                description: Unique ID of the database, generated at bootstrap or fork and stored on every volume.
                 nullable: true
                 type: string
               conditions:
@@ -949,39 +1079,43 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              daysUntilFull:
+                description: Forecast days until the first volume is full, as a decimal number. Absent if none is filling.
+                nullable: true
+                type: string
               footprint:
-                description: Memory and disk, rounded to 5 % and written at most once a minute.
+                description: Memory and disk usage, rounded to 5% and updated at most once a minute.
                 nullable: true
                 properties:
                   at:
-                    description: When it was taken.
+                    description: Time of the measurement.
                     format: date-time
                     type: string
                   fileBytes:
-                    description: Files of all replicas.
+                    description: Total file size of all replicas.
                     format: int64
                     type: integer
                   filePercentOfStored:
-                    description: File bytes per stored byte of one replica, in hundredths.
+                    description: File size of the largest replica as a percentage of its stored bytes.
                     format: int64
                     nullable: true
                     type: integer
                   residentBytes:
-                    description: Resident sets of all replicas.
+                    description: Total resident memory of all replicas.
                     format: int64
                     nullable: true
                     type: integer
                   residentPercentOfStored:
-                    description: Resident bytes per stored byte of one replica, in hundredths.
+                    description: Resident memory of the largest replica as a percentage of its stored bytes.
                     format: int64
                     nullable: true
                     type: integer
                   storedBytes:
-                    description: Key and value bytes stored by the replica that stores most.
+                    description: Key and value bytes on the largest replica.
                     format: int64
                     type: integer
                   summary:
-                    description: Resident and stored bytes in a few words.
+                    description: Short summary of resident and stored bytes.
                     type: string
                 required:
                 - at
@@ -997,36 +1131,66 @@ spec:
                 minimum: -2147483648
                 maximum: 2147483647
               groups:
-                description: Each Raft group.
+                description: Status of each Raft group.
                 items:
                   description: A Raft group.
                   properties:
                     bootstrapped:
                       default: false
-                      description: 'The group has been seen with a leader: it must never be bootstrapped again.'
+                      description: Whether the group has existed. If so, it is never bootstrapped again.
                       type: boolean
                     firstMember:
                       description: The member that the group was bootstrapped from, saved before the call.
                       nullable: true
                       pattern: ^[0-9a-f]{16}$
                       type: string
+                    fork:
+                      description: The fork requested with the `flowerdb.dev/fork` annotation.
+                      nullable: true
+                      properties:
+                        completed:
+                          default: false
+                          description: Whether the new cluster has had a leader.
+                          type: boolean
+                        member:
+                          description: Member whose copy becomes the new cluster.
+                          pattern: ^[0-9a-f]{16}$
+                          type: string
+                        ordinal:
+                          description: Ordinal of the pod whose copy becomes the new cluster.
+                          format: int32
+                          minimum: 0.0
+                          type: integer
+                          maximum: 2147483647
+                        source:
+                          description: ID of the cluster that the volumes were copied from.
+                          nullable: true
+                          type: string
+                        target:
+                          description: '`NAMESPACE/NAME` of the FlowerCluster that requested the fork.'
+                          type: string
+                      required:
+                      - member
+                      - ordinal
+                      - target
+                      type: object
                     formed:
                       default: false
-                      description: The group has reached its size once, so it accepts mutations.
+                      description: Whether all initial replicas have joined, so that mutations are accepted.
                       type: boolean
                     givenUpClaims:
-                      description: 'uids of the volume claims that the last recovery gave up: each is exchanged for an empty one.'
+                      description: UIDs of the claims excluded by the last recovery. Each is replaced with an empty one.
                       items:
                         type: string
                       type: array
                     group:
-                      description: Its number.
+                      description: Group number.
                       format: int32
                       type: integer
                       minimum: -2147483648
                       maximum: 2147483647
                     leader:
-                      description: Pod that leads.
+                      description: Name of the leader's pod.
                       nullable: true
                       type: string
                     members:
@@ -1035,10 +1199,14 @@ spec:
                         description: A pod and the member that it runs.
                         properties:
                           caughtUp:
-                            description: Whether it holds about everything that is committed.
+                            description: Whether the member is reachable and within 1,024 entries of the commit index.
                             type: boolean
+                          lastOomKill:
+                            description: Time of the last observed OOM kill of this pod, in RFC 3339 format.
+                            nullable: true
+                            type: string
                           member:
-                            description: The life of its data directory.
+                            description: Member ID. A new data directory gets a new ID.
                             nullable: true
                             pattern: ^[0-9a-f]{16}$
                             type: string
@@ -1049,7 +1217,7 @@ spec:
                             description: Leader, Follower, Learner or None.
                             type: string
                           state:
-                            description: State.
+                            description: Lifecycle state of the member.
                             enum:
                             - Pending
                             - Unreachable
@@ -1060,7 +1228,7 @@ spec:
                             - Broken
                             type: string
                           version:
-                            description: Version of the program.
+                            description: Flower version.
                             nullable: true
                             type: string
                         required:
@@ -1071,19 +1239,19 @@ spec:
                         type: object
                       type: array
                     recoveries:
-                      description: How often the group was recovered from one survivor (`flower recover`).
+                      description: Number of recoveries with `flower recover`.
                       format: int32
                       type: integer
                       minimum: -2147483648
                       maximum: 2147483647
                     term:
-                      description: Its term.
+                      description: Current Raft term.
                       format: int64
                       nullable: true
                       type: integer
                     voters:
                       default: 0
-                      description: Voters of the configuration.
+                      description: Number of voters.
                       format: int32
                       type: integer
                       minimum: -2147483648
@@ -1096,28 +1264,34 @@ spec:
                 - group
                 x-kubernetes-list-type: map
               image:
-                description: Image that was last rolled out, used while the spec names none.
+                description: Last image that was rolled out. Used when `spec.image` is absent.
                 nullable: true
                 type: string
               leaders:
-                description: Pods that lead, for the list of FlowerClusters.
+                description: Name of the leader's pod.
                 nullable: true
                 type: string
               observedGeneration:
-                description: Generation that this status speaks of.
+                description: Generation that this status describes.
                 format: int64
                 nullable: true
                 type: integer
+              oomKills:
+                description: Number of OOM kills of database containers that the operator has observed.
+                format: int32
+                type: integer
+                minimum: -2147483648
+                maximum: 2147483647
               plan:
-                description: What the operator does next and why it waits.
+                description: The operator's next step, or the reason it is waiting.
                 nullable: true
                 properties:
                   hold:
-                    description: Reason to wait; absent when nothing is waited for.
+                    description: Reason the operator is waiting, if it is.
                     nullable: true
                     type: string
                   message:
-                    description: The step, or why nothing is done, for people.
+                    description: Human-readable explanation of the hold.
                     nullable: true
                     type: string
                   step:
@@ -1127,20 +1301,50 @@ spec:
                 type: object
               readyReplicas:
                 default: 0
-                description: Pods that are ready.
+                description: Number of ready pods.
                 format: int32
                 type: integer
                 minimum: -2147483648
                 maximum: 2147483647
+              recommendedMemory:
+                description: Memory limit suggested by the cache hit rates.
+                nullable: true
+                type: string
               replicas:
                 default: 0
-                description: Pods that exist.
+                description: Number of pods.
                 format: int32
                 type: integer
                 minimum: -2147483648
                 maximum: 2147483647
               selector:
                 description: Selector of the pods, for the scale subresource.
+                nullable: true
+                type: string
+              snapshot:
+                description: The snapshot transfer in progress.
+                nullable: true
+                properties:
+                  percent:
+                    description: Percentage sent, in steps of 5.
+                    format: int32
+                    type: integer
+                    minimum: -2147483648
+                    maximum: 2147483647
+                  pod:
+                    description: The receiving pod.
+                    type: string
+                  secondsLeft:
+                    description: Estimated time left when `percent` last changed.
+                    format: int64
+                    nullable: true
+                    type: integer
+                required:
+                - percent
+                - pod
+                type: object
+              storage:
+                description: Capacity of the smallest bound volume claim.
                 nullable: true
                 type: string
             type: object

@@ -124,8 +124,8 @@ data:
       {
        "id": 1,
        "type": "stat",
-       "title": "Leader",
-       "description": "Members that lead: 1.",
+       "title": "Leaders",
+       "description": "Number of leaders; should be 1.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -183,7 +183,7 @@ data:
        "id": 2,
        "type": "stat",
        "title": "Quorum margin",
-       "description": "Voters that may still fail before the quorum is lost.",
+       "description": "Voters that can fail without losing the quorum.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -200,7 +200,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_operator_cluster_quorum_margin{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max(flower_operator_cluster_quorum_margin{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -241,7 +241,7 @@ data:
        "id": 3,
        "type": "stat",
        "title": "Voters",
-       "description": "Voters of the configuration.",
+       "description": "Number of voting members.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -282,7 +282,7 @@ data:
        "id": 4,
        "type": "stat",
        "title": "Term",
-       "description": "Moves with each election.",
+       "description": "Raft term; increases with each election.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -364,7 +364,7 @@ data:
        "id": 6,
        "type": "stat",
        "title": "Members by role",
-       "description": "As the operator sees them.",
+       "description": "As observed by the operator.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -381,7 +381,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_operator_cluster_members{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (role) (flower_operator_cluster_members{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{role}}",
          "refId": "A"
         }
@@ -418,7 +418,7 @@ data:
        "id": 8,
        "type": "timeseries",
        "title": "Leader by pod",
-       "description": "1 for the pod that leads.",
+       "description": "1 for the leader, 0 for other pods.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -435,7 +435,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -489,7 +489,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "increase(flower_leader_changes_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])",
+         "expr": "sum by (pod) (increase(flower_leader_changes_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -525,8 +525,8 @@ data:
       {
        "id": 10,
        "type": "timeseries",
-       "title": "Pods that know a leader",
-       "description": "Below the number of pods: a partition, or an election.",
+       "title": "Pods with a leader",
+       "description": "A value below the pod count indicates a partition or an election.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -544,7 +544,7 @@ data:
           "uid": "${datasource}"
          },
          "expr": "sum(flower_has_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "know a leader",
+         "legendFormat": "with a leader",
          "refId": "A"
         },
         {
@@ -589,7 +589,7 @@ data:
        "id": 11,
        "type": "timeseries",
        "title": "Follower lag",
-       "description": "Entries behind the leader, by its word.",
+       "description": "Log entries behind the leader.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -606,7 +606,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_follower_lag_entries{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (member) (flower_follower_lag_entries{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{member}}",
          "refId": "A"
         }
@@ -660,7 +660,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_apply_lag_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_apply_lag_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -696,8 +696,8 @@ data:
       {
        "id": 13,
        "type": "timeseries",
-       "title": "Applied and checkpointed",
-       "description": "Entries between the last applied and the last durable state.",
+       "title": "Entries since checkpoint",
+       "description": "Applied entries that are not yet in a durable checkpoint.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -714,7 +714,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_applied_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"} - flower_checkpoint_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_applied_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"} - flower_checkpoint_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -925,7 +925,7 @@ data:
       {
        "id": 18,
        "type": "timeseries",
-       "title": "Latency of queries",
+       "title": "Query latency",
        "description": "Quantiles over all pods.",
        "datasource": {
         "type": "prometheus",
@@ -997,7 +997,7 @@ data:
       {
        "id": 19,
        "type": "timeseries",
-       "title": "Latency of mutations",
+       "title": "Mutation latency",
        "description": "Quantiles over all pods.",
        "datasource": {
         "type": "prometheus",
@@ -1070,7 +1070,7 @@ data:
        "id": 20,
        "type": "timeseries",
        "title": "Mutations per log entry",
-       "description": "A batch is what arrived while the last one was being flushed.",
+       "description": "Mutations that arrive during a flush are batched into the next entry.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1136,7 +1136,7 @@ data:
       {
        "id": 22,
        "type": "timeseries",
-       "title": "Flush of the log",
+       "title": "Log flush latency",
        "description": "Quantiles over all pods.",
        "datasource": {
         "type": "prometheus",
@@ -1199,7 +1199,7 @@ data:
       {
        "id": 23,
        "type": "timeseries",
-       "title": "Checkpoints",
+       "title": "Checkpoint duration",
        "description": "Quantiles over all pods.",
        "datasource": {
         "type": "prometheus",
@@ -1262,8 +1262,8 @@ data:
       {
        "id": 24,
        "type": "timeseries",
-       "title": "Committed and purged",
-       "description": "Positions of the log.",
+       "title": "Log positions",
+       "description": "Last committed and last purged index.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1339,7 +1339,7 @@ data:
        "id": 30,
        "type": "timeseries",
        "title": "Derived values per mutation",
-       "description": "Evaluated by the mutations that evaluate any.",
+       "description": "Derived values evaluated, among mutations that evaluate at least one.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1401,8 +1401,8 @@ data:
       {
        "id": 31,
        "type": "timeseries",
-       "title": "Height of propagations",
-       "description": "Height of the highest derived value that a mutation brought up to date; at most 128.",
+       "title": "Propagation depth",
+       "description": "Depth of the deepest derived value updated by a mutation; at most 128.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1465,7 +1465,7 @@ data:
        "id": 32,
        "type": "timeseries",
        "title": "Conflicts",
-       "description": "Mutations prepared again because what they had read was written meanwhile, per second.",
+       "description": "Mutations re-executed per second because of a concurrent write.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1483,7 +1483,7 @@ data:
           "uid": "${datasource}"
          },
          "expr": "sum(rate(flower_mutation_conflicts_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
-         "legendFormat": "prepared again",
+         "legendFormat": "retries",
          "refId": "A"
         }
        ],
@@ -1518,8 +1518,8 @@ data:
       {
        "id": 33,
        "type": "timeseries",
-       "title": "Query cache",
-       "description": "Share of the queries that were answered with a result that still held.",
+       "title": "Query cache hit ratio",
+       "description": "Fraction of queries served from the cache.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1572,8 +1572,8 @@ data:
       {
        "id": 34,
        "type": "timeseries",
-       "title": "Evaluations of queries",
-       "description": "For calls and for watches; each distinct query once for all who wait for it.",
+       "title": "Query evaluations",
+       "description": "Per second, for calls and watches. Identical concurrent queries share one evaluation.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1627,7 +1627,7 @@ data:
        "id": 35,
        "type": "timeseries",
        "title": "Watches",
-       "description": "Open watches, the distinct queries that they follow, and the steps sent to their clients per second.",
+       "description": "Open watches, distinct watched queries, and updates sent per second.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1663,7 +1663,7 @@ data:
           "uid": "${datasource}"
          },
          "expr": "sum(rate(flower_watch_steps_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
-         "legendFormat": "steps/s",
+         "legendFormat": "updates/s",
          "refId": "C"
         }
        ],
@@ -1711,7 +1711,7 @@ data:
       {
        "id": 26,
        "type": "timeseries",
-       "title": "Passes by outcome",
+       "title": "Reconciliations by outcome",
        "description": "Per second, over all FlowerClusters.",
        "datasource": {
         "type": "prometheus",
@@ -1765,8 +1765,8 @@ data:
       {
        "id": 27,
        "type": "timeseries",
-       "title": "Steps",
-       "description": "What the operator did, over all FlowerClusters.",
+       "title": "Operator steps",
+       "description": "Steps taken across all FlowerClusters.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -1819,7 +1819,7 @@ data:
       {
        "id": 28,
        "type": "timeseries",
-       "title": "Failed passes and watches",
+       "title": "Reconciliation and watch errors",
        "description": "Per second.",
        "datasource": {
         "type": "prometheus",
@@ -1901,7 +1901,7 @@ data:
     {
      "uid": "flower-footprint",
      "title": "Flower / Footprint",
-     "description": "Resident set, caches against the limit, bytes per stored byte, JavaScript heaps, log, images and disk of one cluster.",
+     "description": "Memory, cache, log, snapshot and disk usage of one cluster.",
      "tags": [
       "flower"
      ],
@@ -1972,8 +1972,8 @@ data:
       {
        "id": 1,
        "type": "stat",
-       "title": "Resident per stored byte",
-       "description": "Resident set of the fullest replica over the bytes that it stores.",
+       "title": "Memory per stored byte",
+       "description": "Highest ratio of resident memory to stored bytes.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2013,8 +2013,8 @@ data:
       {
        "id": 2,
        "type": "stat",
-       "title": "File per stored byte",
-       "description": "Size of the state file over the bytes stored in it.",
+       "title": "File size per stored byte",
+       "description": "Highest ratio of state file size to stored bytes.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2054,7 +2054,7 @@ data:
       {
        "id": 3,
        "type": "stat",
-       "title": "Stored",
+       "title": "Stored data",
        "description": "Key and value bytes of one replica.",
        "datasource": {
         "type": "prometheus",
@@ -2095,8 +2095,8 @@ data:
       {
        "id": 4,
        "type": "stat",
-       "title": "Resident, all replicas",
-       "description": "Sum of the resident sets.",
+       "title": "Total resident memory",
+       "description": "Sum over all replicas.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2136,8 +2136,8 @@ data:
       {
        "id": 5,
        "type": "stat",
-       "title": "Least free disk",
-       "description": "Of all replicas, beyond the reserve.",
+       "title": "Minimum free disk",
+       "description": "Lowest free space above the reserve on any replica.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2194,8 +2194,8 @@ data:
       {
        "id": 6,
        "type": "stat",
-       "title": "Kills for want of memory",
-       "description": "Counted by the containers that run.",
+       "title": "OOM kills",
+       "description": "Total since the FlowerCluster was created, counted by the operator.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2212,7 +2212,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(flower_oom_kills_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max(flower_operator_cluster_oom_kills_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -2261,7 +2261,7 @@ data:
       {
        "id": 8,
        "type": "timeseries",
-       "title": "Resident set and limit",
+       "title": "Resident memory and limit",
        "description": "Each pod against its container limit.",
        "datasource": {
         "type": "prometheus",
@@ -2279,7 +2279,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_resident_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_resident_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         },
@@ -2325,7 +2325,7 @@ data:
        "id": 9,
        "type": "timeseries",
        "title": "Container usage and limit",
-       "description": "The file cache of the kernel counts too; it is given back under pressure.",
+       "description": "Includes the kernel's file cache, which is reclaimed under pressure.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2342,7 +2342,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_cgroup_usage_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_cgroup_usage_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         },
@@ -2387,8 +2387,8 @@ data:
       {
        "id": 10,
        "type": "timeseries",
-       "title": "Planned split of the limit",
-       "description": "What each part of memory was planned to be at start.",
+       "title": "Memory budget",
+       "description": "Memory allotted to each component at startup.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2442,7 +2442,7 @@ data:
        "id": 11,
        "type": "timeseries",
        "title": "Page cache",
-       "description": "By file, of the fullest pod.",
+       "description": "By file; maximum over pods.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2513,7 +2513,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_value_cache_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_value_cache_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2567,7 +2567,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_javascript_heap_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_javascript_heap_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2603,8 +2603,8 @@ data:
       {
        "id": 14,
        "type": "timeseries",
-       "title": "Log kept in memory",
-       "description": "Unpurged tail.",
+       "title": "In-memory log",
+       "description": "Recent log entries held in memory.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2621,7 +2621,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_log_tail_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_log_tail_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2784,7 +2784,7 @@ data:
        "id": 17,
        "type": "timeseries",
        "title": "Stuck workers",
-       "description": "Threads inside a call past its deadline.",
+       "description": "Worker threads still running a call after its deadline.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2801,7 +2801,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_javascript_workers_stuck{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_javascript_workers_stuck{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2837,8 +2837,8 @@ data:
       {
        "id": 18,
        "type": "timeseries",
-       "title": "Oldest view",
-       "description": "Age of the oldest read snapshot: it keeps old pages in the file.",
+       "title": "Oldest read transaction",
+       "description": "Long read transactions prevent the reuse of old pages.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2855,7 +2855,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_view_oldest_age_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_view_oldest_age_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2958,7 +2958,7 @@ data:
       {
        "id": 21,
        "type": "timeseries",
-       "title": "Free and reserve",
+       "title": "Free space and reserve",
        "description": "By pod.",
        "datasource": {
         "type": "prometheus",
@@ -2976,7 +2976,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
+         "expr": "max by (pod) (flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         },
@@ -3021,8 +3021,8 @@ data:
       {
        "id": 22,
        "type": "timeseries",
-       "title": "Files",
-       "description": "By file, of the largest pod.",
+       "title": "File sizes",
+       "description": "By file; maximum over pods.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -3084,8 +3084,8 @@ data:
       {
        "id": 23,
        "type": "timeseries",
-       "title": "Fragmented",
-       "description": "Bytes in pages that hold less than they could.",
+       "title": "Fragmentation",
+       "description": "Unused bytes in allocated pages.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -3193,7 +3193,7 @@ data:
        "id": 25,
        "type": "timeseries",
        "title": "Records by class",
-       "description": "Of the fullest pod.",
+       "description": "Maximum over pods.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -3247,7 +3247,7 @@ data:
        "id": 26,
        "type": "timeseries",
        "title": "Receipts",
-       "description": "Stored outcomes of mutations.",
+       "description": "Mutation results stored for idempotent retries.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -3300,8 +3300,8 @@ data:
       {
        "id": 27,
        "type": "timeseries",
-       "title": "Receipts, bytes",
-       "description": "Of the fullest pod.",
+       "title": "Receipt size",
+       "description": "Maximum over pods.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -3354,7 +3354,7 @@ data:
       {
        "id": 28,
        "type": "timeseries",
-       "title": "Images",
+       "title": "Snapshot transfers",
        "description": "Sent and received.",
        "datasource": {
         "type": "prometheus",
@@ -3417,8 +3417,8 @@ data:
       {
        "id": 29,
        "type": "timeseries",
-       "title": "Image still to be sent",
-       "description": "By the word of the leader, to members that catch up.",
+       "title": "Snapshot bytes remaining",
+       "description": "Bytes that the leader has yet to send to members that are catching up.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -3435,8 +3435,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "flower_operator_cluster_image_remaining_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}",
-         "legendFormat": "left",
+         "expr": "max(flower_operator_cluster_image_remaining_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "remaining",
          "refId": "A"
         }
        ],
@@ -3467,9 +3467,393 @@ data:
          "mode": "multi"
         }
        }
+      },
+      {
+       "id": 30,
+       "type": "timeseries",
+       "title": "Snapshot progress",
+       "description": "Fraction sent, by sending pod.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 62,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (pod) (flower_snapshot_progress_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "percentunit",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 31,
+       "type": "timeseries",
+       "title": "Snapshot time left",
+       "description": "Estimate, by sending pod.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 62,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (pod) (flower_snapshot_remaining_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 32,
+       "type": "timeseries",
+       "title": "Space reclaimed",
+       "description": "Reduction of the state file by its last compaction.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 62,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (pod) (flower_compaction_reclaimed_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "bytes",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 33,
+       "type": "timeseries",
+       "title": "Time until full",
+       "description": "Forecast, capped at 90 days. A volume without a forecast is shown at the cap.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 70,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (pod) (clamp_max(flower_disk_until_full_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"}, 90 * 86400) or flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"} * 0 + 90 * 86400)",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 34,
+       "type": "timeseries",
+       "title": "Recommended memory",
+       "description": "Limit suggested by the cache hit rate, or the current limit until there are enough reads.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 70,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (pod) (flower_recommended_memory_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}) or max by (pod) (flower_cgroup_limit_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "bytes",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 35,
+       "type": "timeseries",
+       "title": "Workers",
+       "description": "JavaScript worker threads.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 70,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (pod) (flower_workers{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
       }
      ]
     }
+---
+# Source: flower-operator/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: flower-operator-view
+  labels:
+    app.kubernetes.io/name: flower-operator
+    app.kubernetes.io/instance: flower-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: flower-operator-0.1.0
+    rbac.authorization.k8s.io/aggregate-to-view: "true"
+rules:
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale]
+    verbs: [get, list, watch]
+---
+# Source: flower-operator/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: flower-operator-edit
+  labels:
+    app.kubernetes.io/name: flower-operator
+    app.kubernetes.io/instance: flower-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: flower-operator-0.1.0
+    rbac.authorization.k8s.io/aggregate-to-edit: "true"
+rules:
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale]
+    verbs: [get, list, watch]
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters, flowerclusters/scale]
+    verbs: [create, update, patch, delete, deletecollection]
+---
+# Source: flower-operator/templates/aggregated-roles.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: flower-operator-admin
+  labels:
+    app.kubernetes.io/name: flower-operator
+    app.kubernetes.io/instance: flower-operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: flower-operator-0.1.0
+    rbac.authorization.k8s.io/aggregate-to-admin: "true"
+rules:
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale]
+    verbs: [get, list, watch]
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters, flowerclusters/scale]
+    verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: flower-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -3484,54 +3868,57 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: flower-operator-0.1.0
 rules:
-  # The objects that the operator works for.
+  # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters]
-    verbs: [get, list, watch]
-  # What it says of them; written as a whole under its resourceVersion.
+    verbs: [get, list, watch, patch]
+  # Write their status.
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters/status]
     verbs: [update]
-  # The pods' controller. Made and kept by server-side apply, which asks for create and patch.
+  # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
+  # it, without its pods, when the claim template changes.
   - apiGroups: [apps]
     resources: [statefulsets]
-    verbs: [get, list, watch, create, patch]
-  # Client, leader and peer Services; the pods' identity, which has no token.
+    verbs: [get, list, watch, create, patch, delete]
+  # Manage the client, leader and peer Services and the pods' ServiceAccount.
   - apiGroups: [""]
     resources: [services, serviceaccounts]
     verbs: [get, list, watch, create, patch]
-  # Drains take at most one member at a time.
+  # Limit drains to one member at a time.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch]
-  # Members are watched, labelled with their role, and restarted when they are not ready.
+  # Watch and label pods, and restart unready ones. Create is used only for dry runs, to check
+  # that a replacement would be admitted.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list, watch, patch, delete]
-  # Members that are ready are restarted by eviction, so that the budget is asked.
+    verbs: [list, watch, create, patch, delete]
+  # Restart ready pods by eviction, which respects the disruption budget.
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
-  # Volumes are watched, owned when spec.volumeClaims.whenDeleted says so, and deleted once
-  # their member has left the group.
+  # Change CPU and memory without a restart.
+  - apiGroups: [""]
+    resources: [pods/resize]
+    verbs: [patch]
+  # Expand claims, set their labels and owners, and delete those of removed or replaced members.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
-  # Bundles of applications. Only metadata is watched; the one that a spec names is read.
+  # Read application bundles. Only metadata is watched.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch]
-  # Tokens: the Secret that a spec names is read; one is made when none is named. No list, so
-  # that the operator sees no other Secret.
+  # Read or generate the token Secret, and set the labels and owner of a generated one.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create]
-  # What happened, for kubectl describe.
+    verbs: [get, create, patch]
+  # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # Scraping of the members, where Prometheus' operator is installed; deleted when
-  # spec.monitoring.podMonitor is set to false.
+  # Manage each cluster's PodMonitor.
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [get, create, patch, delete]
@@ -3549,13 +3936,16 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: flower-operator-0.1.0
 rules:
-  # Where a volume can be used, and whether that node still exists: a member whose node was
-  # deleted for good is replaced. Without these two rules it waits for its node for ever.
+  # Detect a local volume whose node was deleted, so that its member can be replaced.
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get]
   - apiGroups: [""]
     resources: [nodes]
+    verbs: [list]
+  # Check that a class exists, and whether it allows expansion, before replacing a volume.
+  - apiGroups: [storage.k8s.io]
+    resources: [storageclasses]
     verbs: [list]
 ---
 # Source: flower-operator/templates/rbac.yaml
@@ -3697,8 +4087,9 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
+        fsGroup: 65532
         runAsGroup: 65532
+        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       affinity:
@@ -3803,7 +4194,7 @@ spec:
     - name: flower
       rules:
         - alert: FlowerNoLeader
-          # Either the members say so, or the operator does when no member can be scraped.
+          # The operator's gauge covers the case in which no member can be scraped.
           expr: |
             max by (namespace, flower_cluster, flower_group) (flower_is_leader) == 0
             or
@@ -3813,7 +4204,7 @@ spec:
             severity: critical
           annotations:
             summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
-            description: No member leads with a quorum behind it. Mutations and fresh reads are refused.
+            description: No leader has a quorum. Mutations and fresh reads are refused.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerNoLeader.md
         - alert: FlowerQuorumAtRisk
           expr: |
@@ -3824,9 +4215,18 @@ spec:
           labels:
             severity: warning
           annotations:
-            summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} survives no further failure
-            description: Just a majority of the voters is together. One more failure stops mutations.
+            summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
+            description: Only a bare majority of the voters is healthy. One more failure stops mutations.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQuorumAtRisk.md
+        - alert: FlowerDiskFillingUp
+          expr: flower_disk_until_full_seconds < 4 * 86400
+          for: 1h
+          labels:
+            severity: warning
+          annotations:
+            summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is filling up
+            description: At the current growth, it will be full in {{ $value | humanizeDuration }}.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerDiskFillingUp.md
         - alert: FlowerDiskFull
           expr: flower_disk_free_bytes < 2 * flower_disk_reserve_bytes
           for: 5m
@@ -3843,7 +4243,7 @@ spec:
             severity: critical
           annotations:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is full
-            description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused when the leader or a majority is.'
+            description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused if the leader or a majority is out of space.'
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerDiskFull.md
         - alert: FlowerRssNearLimit
           expr: flower_resident_bytes / flower_cgroup_limit_bytes > 0.9
@@ -3852,12 +4252,15 @@ spec:
             severity: warning
           annotations:
             summary: '{{ $labels.namespace }}/{{ $labels.pod }} uses {{ $value | humanizePercentage }} of its memory limit'
-            description: The resident set is near the container's limit. At the limit the kernel ends the process.
+            description: Resident memory is close to the container limit, at which the process is OOM-killed.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerRssNearLimit.md
         - alert: FlowerOOMKilled
-          # A new container has a new cgroup, whose count begins at 0: the kubelet's word, by
-          # kube-state-metrics, tells of a whole container; the node's own of a part of it.
+          # The operator's count persists across failovers, so it is compared across its replicas. The
+          # node counts only kills that its container survives. kube-state-metrics is optional.
           expr: |
+            max by (namespace, flower_cluster) (flower_operator_cluster_oom_kills_total)
+              > min by (namespace, flower_cluster) (min_over_time(flower_operator_cluster_oom_kills_total[10m]))
+            or
             increase(flower_oom_kills_total[10m]) > 0
             or
             (
@@ -3868,8 +4271,8 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: '{{ $labels.namespace }}/{{ $labels.pod }} was ended for want of memory'
-            description: The kernel ended a process of this container because its memory limit was reached.
+            summary: '{{ $labels.namespace }}/{{ or $labels.pod $labels.flower_cluster }} had an OOM kill'
+            description: The kernel killed a process in a database container that ran out of memory.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOOMKilled.md
         - alert: FlowerOperatorDown
           expr: absent(flower_operator_is_leader == 1)
@@ -3877,8 +4280,8 @@ spec:
           labels:
             severity: critical
           annotations:
-            summary: No Flower operator works
-            description: No replica of the operator holds its Lease. Clusters go on serving; nothing is healed, scaled or deployed.
+            summary: The Flower operator is down
+            description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOperatorDown.md
 ---
 # Source: flower-operator/templates/tests/cluster.yaml
@@ -3951,9 +4354,9 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
+        runAsGroup: 65532
+        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       containers:
@@ -4008,6 +4411,11 @@ spec:
   replicas: 1
   storage:
     size: 1Gi
+  pod:
+    securityContext:
+      fsGroup: 65532
+      runAsGroup: 65532
+      runAsUser: 65532
   volumeClaims:
     whenDeleted: Delete
   monitoring:

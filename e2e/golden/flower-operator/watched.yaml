@@ -48,54 +48,57 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: flower-operator-0.1.0
 rules:
-  # The objects that the operator works for.
+  # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters]
-    verbs: [get, list, watch]
-  # What it says of them; written as a whole under its resourceVersion.
+    verbs: [get, list, watch, patch]
+  # Write their status.
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters/status]
     verbs: [update]
-  # The pods' controller. Made and kept by server-side apply, which asks for create and patch.
+  # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
+  # it, without its pods, when the claim template changes.
   - apiGroups: [apps]
     resources: [statefulsets]
-    verbs: [get, list, watch, create, patch]
-  # Client, leader and peer Services; the pods' identity, which has no token.
+    verbs: [get, list, watch, create, patch, delete]
+  # Manage the client, leader and peer Services and the pods' ServiceAccount.
   - apiGroups: [""]
     resources: [services, serviceaccounts]
     verbs: [get, list, watch, create, patch]
-  # Drains take at most one member at a time.
+  # Limit drains to one member at a time.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch]
-  # Members are watched, labelled with their role, and restarted when they are not ready.
+  # Watch and label pods, and restart unready ones. Create is used only for dry runs, to check
+  # that a replacement would be admitted.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list, watch, patch, delete]
-  # Members that are ready are restarted by eviction, so that the budget is asked.
+    verbs: [list, watch, create, patch, delete]
+  # Restart ready pods by eviction, which respects the disruption budget.
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
-  # Volumes are watched, owned when spec.volumeClaims.whenDeleted says so, and deleted once
-  # their member has left the group.
+  # Change CPU and memory without a restart.
+  - apiGroups: [""]
+    resources: [pods/resize]
+    verbs: [patch]
+  # Expand claims, set their labels and owners, and delete those of removed or replaced members.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
-  # Bundles of applications. Only metadata is watched; the one that a spec names is read.
+  # Read application bundles. Only metadata is watched.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch]
-  # Tokens: the Secret that a spec names is read; one is made when none is named. No list, so
-  # that the operator sees no other Secret.
+  # Read or generate the token Secret, and set the labels and owner of a generated one.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create]
-  # What happened, for kubectl describe.
+    verbs: [get, create, patch]
+  # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # Scraping of the members, where Prometheus' operator is installed; deleted when
-  # spec.monitoring.podMonitor is set to false.
+  # Manage each cluster's PodMonitor.
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [get, create, patch, delete]
@@ -114,54 +117,57 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: flower-operator-0.1.0
 rules:
-  # The objects that the operator works for.
+  # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters]
-    verbs: [get, list, watch]
-  # What it says of them; written as a whole under its resourceVersion.
+    verbs: [get, list, watch, patch]
+  # Write their status.
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters/status]
     verbs: [update]
-  # The pods' controller. Made and kept by server-side apply, which asks for create and patch.
+  # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
+  # it, without its pods, when the claim template changes.
   - apiGroups: [apps]
     resources: [statefulsets]
-    verbs: [get, list, watch, create, patch]
-  # Client, leader and peer Services; the pods' identity, which has no token.
+    verbs: [get, list, watch, create, patch, delete]
+  # Manage the client, leader and peer Services and the pods' ServiceAccount.
   - apiGroups: [""]
     resources: [services, serviceaccounts]
     verbs: [get, list, watch, create, patch]
-  # Drains take at most one member at a time.
+  # Limit drains to one member at a time.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, list, watch, create, patch]
-  # Members are watched, labelled with their role, and restarted when they are not ready.
+  # Watch and label pods, and restart unready ones. Create is used only for dry runs, to check
+  # that a replacement would be admitted.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [list, watch, patch, delete]
-  # Members that are ready are restarted by eviction, so that the budget is asked.
+    verbs: [list, watch, create, patch, delete]
+  # Restart ready pods by eviction, which respects the disruption budget.
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
-  # Volumes are watched, owned when spec.volumeClaims.whenDeleted says so, and deleted once
-  # their member has left the group.
+  # Change CPU and memory without a restart.
+  - apiGroups: [""]
+    resources: [pods/resize]
+    verbs: [patch]
+  # Expand claims, set their labels and owners, and delete those of removed or replaced members.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch, delete]
-  # Bundles of applications. Only metadata is watched; the one that a spec names is read.
+  # Read application bundles. Only metadata is watched.
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch]
-  # Tokens: the Secret that a spec names is read; one is made when none is named. No list, so
-  # that the operator sees no other Secret.
+  # Read or generate the token Secret, and set the labels and owner of a generated one.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, create]
-  # What happened, for kubectl describe.
+    verbs: [get, create, patch]
+  # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
-  # Scraping of the members, where Prometheus' operator is installed; deleted when
-  # spec.monitoring.podMonitor is set to false.
+  # Manage each cluster's PodMonitor.
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [get, create, patch, delete]
@@ -307,8 +313,9 @@ spec:
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
+        fsGroup: 65532
         runAsGroup: 65532
+        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       imagePullSecrets:
@@ -441,9 +448,9 @@ spec:
       automountServiceAccountToken: false
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
+        runAsGroup: 65532
+        runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
       imagePullSecrets:
@@ -502,6 +509,11 @@ spec:
     - name: registry
   storage:
     size: 1Gi
+  pod:
+    securityContext:
+      fsGroup: 65532
+      runAsGroup: 65532
+      runAsUser: 65532
   volumeClaims:
     whenDeleted: Delete
   monitoring:
