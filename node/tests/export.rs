@@ -44,6 +44,17 @@ fn flower(args: &[&str], node: &TestNode) -> (i32, String, String) {
     run(&[args, &["--admin-url", &admin]].concat())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn replacing_an_export_keeps_its_permissions() {
+    use std::os::unix::fs::PermissionsExt;
+    let node = TestNode::serving(common::COUNTER, support::quick()).await;
+    let private = tempfile::NamedTempFile::new().unwrap();
+    export(&node, private.path());
+    let written = private.path().metadata().unwrap();
+    assert!(written.len() > 0);
+    assert_eq!(written.permissions().mode() & 0o777, 0o600);
+}
+
 fn export(node: &TestNode, file: &Path) -> Value {
     let admin = format!("http://{}", node.http.admin);
     let file = file.to_str().unwrap();

@@ -94,7 +94,12 @@ pub fn look(source: &str, manifest: &Manifest, limits: &Limits) -> Result<Found,
         misuses,
         missing: missing::find(source, &functions, manifest),
         whole_tables: whole_tables.into_iter().map(|(_, place)| place).collect(),
-        advice: [hidden(source, &texts.hidden), advice(manifest)].concat(),
+        advice: [
+            hidden(source, &texts.hidden),
+            advice(manifest),
+            asynchronous(source),
+        ]
+        .concat(),
     })
 }
 
@@ -118,6 +123,23 @@ fn hidden(source: &str, functions: &[(String, String)]) -> Vec<String> {
         format!("{line}a {kind} is not exported and cannot be called")
     });
     told.collect()
+}
+
+/// Warns about the first async function. One without `await` passes the run-time checks, yet its
+/// result is truthy whatever it returns.
+fn asynchronous(source: &str) -> Vec<String> {
+    let tokens = tokens(source);
+    let starts_function = |first: char| first == '(' || first == '_' || first.is_alphabetic();
+    let found = tokens
+        .windows(2)
+        .find(|pair| pair[0].text == "async" && pair[1].text.starts_with(starts_function));
+    Vec::from_iter(found.map(|pair| {
+        format!(
+            "line {}: an async function returns a promise, which cannot be awaited here and \
+             counts as true in any condition; remove async",
+            line(source, pair[0].at)
+        )
+    }))
 }
 
 fn advice(manifest: &Manifest) -> Vec<String> {
@@ -404,6 +426,13 @@ mod tests {
         );
         let told = "line 6: a mutation is not exported and cannot be called";
         assert_eq!(found.advice, [told]);
+    }
+
+    #[test]
+    fn async_functions_get_a_warning() {
+        let advice = found("async function allowed() { return false }").advice;
+        assert!(advice[0].contains("remove async"), "{advice:?}");
+        assert!(found("const options = { async: false };").advice.is_empty());
     }
 
     #[test]

@@ -235,7 +235,32 @@ fn result(answer: &Answer) -> Result<Value, Failure> {
         &answer.body
     };
     serde_json::from_slice(body)
-        .map_err(|e| Failure::here(format!("the response is not valid JSON: {e}")))
+        .or_else(|_| serde_json::from_str(&well_formed(&String::from_utf8_lossy(body))))
+        .map_err(|e| {
+            Failure::here(format!(
+                "the call succeeded, but its result cannot be shown: {e}"
+            ))
+        })
+}
+
+/// Replaces lone surrogates, such as half an emoji from `slice`, with U+FFFD. They are the only
+/// characters from U+D000 up that `JSON.stringify` escapes.
+fn well_formed(json: &str) -> String {
+    let repair = |part: &str| {
+        let pieces = part.split(r"\ud").enumerate();
+        let pieces = pieces.map(|(n, piece)| {
+            if n == 0 {
+                piece
+            } else {
+                piece.get(3..).unwrap_or_default()
+            }
+        });
+        pieces.collect::<Vec<_>>().join("\u{fffd}")
+    };
+    json.split(r"\\")
+        .map(repair)
+        .collect::<Vec<_>>()
+        .join(r"\\")
 }
 
 fn number(answer: &Answer, name: &str) -> Option<u64> {
@@ -257,6 +282,16 @@ mod tests {
             headers: http::HeaderMap::new(),
             body: body.into(),
         })
+    }
+
+    #[test]
+    fn a_result_with_half_an_emoji_is_shown() {
+        let body = r#"["a\ud83d!", "C:\\udder"]"#.into();
+        let answer = Answer {
+            body,
+            ..answered(200, None).unwrap()
+        };
+        assert_eq!(result(&answer).unwrap(), json!(["a\u{fffd}!", r"C:\udder"]));
     }
 
     #[test]

@@ -142,6 +142,11 @@ impl Target {
         part.push(".part");
         let part = PathBuf::from(part);
         let opened = File::create(&part)
+            // Replacing a private file must not make it readable by others.
+            .and_then(|new| match std::fs::metadata(file) {
+                Ok(old) => new.set_permissions(old.permissions()).map(|()| new),
+                Err(_) => Ok(new),
+            })
             .map_err(|e| Failure::here(format!("cannot write {}: {e}", part.display())))?;
         Ok(Self {
             file: BufWriter::new(Box::new(opened)),

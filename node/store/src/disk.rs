@@ -185,8 +185,7 @@ impl RealDisk {
             fs::TryLockError::WouldBlock => io::Error::new(
                 io::ErrorKind::WouldBlock,
                 format!(
-                    "{} is used by another process; stop it or choose another directory \
-                     (setting FLOWER_DATA)",
+                    "{} is used by another process; stop it or choose another directory",
                     dir.display()
                 ),
             ),

@@ -224,6 +224,18 @@
     }
     return apply(original, this, args);
   });
+  // A promise is always truthy, so an async predicate would match every element.
+  function synchronous(callback, method) {
+    if (typeof callback === "function" && getPrototypeOf(callback) === kinds[1]) {
+      throw new TypeError(`${method}() was given an async function; functions must be synchronous`);
+    }
+    return callback;
+  }
+  for (const name of ["filter", "find", "findIndex", "findLast", "findLastIndex", "some", "every"]) {
+    replace(List, name, (original) => function (callback, self) {
+      return apply(original, this, [synchronous(callback, name), self]);
+    });
+  }
   function textOrder(x, y) {
     const left = String(x), right = String(y);
     const n = min(left.length, right.length);
@@ -234,7 +246,7 @@
     replace(List, name, (original) => function (compare) {
       const n = lengthOf(this);
       if (n > SMALL) cost(n * 8);
-      return apply(original, this, [compare === undefined ? textOrder : compare]);
+      return apply(original, this, [compare === undefined ? textOrder : synchronous(compare, name)]);
     });
   }
   function flatten(into, list, depth) {
@@ -570,11 +582,18 @@
 
   // --- a console, for the node's log --------------------------------------------------------
 
+  // Keeps values visible that JSON would turn into null or {}.
+  function visible(_key, value) {
+    if (value instanceof Set) return { Set: [...value] };
+    if (value instanceof Map) return { Map: [...value] };
+    const finite = typeof value !== "number" || value - value === 0;
+    return finite && typeof value !== "bigint" && !(value instanceof Promise) ? value : String(value);
+  }
   function shown(value) {
-    if (typeof value === "string") return value;
+    if (typeof value === "string" || typeof value === "number") return `${value}`;
     try {
       if (value instanceof Error) return `${value.name}: ${value.message}`;
-      return JSON.stringify(value) ?? String(value);
+      return JSON.stringify(value, visible) ?? String(value);
     } catch {
       return "(cannot be shown)";
     }

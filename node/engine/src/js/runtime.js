@@ -77,7 +77,7 @@
   // JSON has neither undefined nor NaN: it would drop the one and turn the other into null.
   function bound(value, where) {
     if (value === undefined) {
-      throw new TypeError(`${where} is undefined; use null to match rows without the field`);
+      throw new TypeError(`${where} is undefined; omit it, or use null to match rows without the field`);
     }
     if (typeof value === "number" && !(value - value === 0)) {
       throw new TypeError(`${where} is ${value}; range bounds must be finite`);
@@ -135,6 +135,9 @@
     }
     get length() {
       throw new TypeError("a range has no length; call .count() or .all()");
+    }
+    get 0() {
+      throw new TypeError("a range is not an array; call .first() or .all()");
     }
     toJSON() {
       throw new TypeError("a range cannot be returned or stored; call .all(), .first() or .page()");

@@ -49,6 +49,17 @@ fn unfinished_asynchronous_work_fails_the_call() {
 }
 
 #[test]
+fn async_predicates_and_indexing_a_range_fail_the_call() {
+    for method in ["filter", "find", "some", "every", "sort"] {
+        assert_fails(
+            &format!("range.all().{method}(async () => false)"),
+            "given an async function",
+        );
+    }
+    assert_fails("return range[0]", "call .first()");
+}
+
+#[test]
 fn a_derived_function_gets_the_error_instead_of_its_reader() {
     for (body, cause) in [
         ("(async () => { await 1 })(); return 1", "still pending"),
