@@ -371,7 +371,7 @@ mod tests {
                     why.contains(&format!("{who} speaks peer protocol {speaks},")),
                     "{why}"
                 );
-                assert!(why.contains(&format!("speaks {PROTOCOL}:")), "{why}");
+                assert!(why.contains(&format!("speaks {PROTOCOL};")), "{why}");
                 assert!(why.contains("all nodes of the group"), "{why}");
             }
         }

@@ -366,8 +366,8 @@ mod tests {
             (Some(last), minutes(9), None),
             (Some(last), minutes(11), Some("11 minutes ago")),
             (Some(last), 1, Some("`flower recover` again")),
-            (Some(more), minutes(0), Some("another")),
-            (None, minutes(0), Some("another")),
+            (Some(more), minutes(0), Some("log changed")),
+            (None, minutes(0), Some("log changed")),
         ] {
             let why = outdated(&accepted, last, now);
             match expected {

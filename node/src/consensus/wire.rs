@@ -223,6 +223,6 @@ mod tests {
             );
         }
         let why = read_frame(&mut &wire[..], 4).await.unwrap_err().to_string();
-        assert!(why.contains("at most 4"), "{why}");
+        assert!(why.contains("limit of 4"), "{why}");
     }
 }
