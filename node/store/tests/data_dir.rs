@@ -219,7 +219,7 @@ fn files_that_do_not_fit_each_other_are_broken() {
     sim.overwrite(FileName::Log, new_log);
     sim.overwrite(FileName::State, old_state);
     let why = broken(&disk);
-    assert!(why.contains("begins only behind 15"), "{why}");
+    assert!(why.contains("starts after 15"), "{why}");
 }
 
 #[test]
