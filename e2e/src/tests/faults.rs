@@ -289,7 +289,10 @@ async fn scaled(cluster: &Cluster, replicas: &str) -> Result<()> {
 async fn operator_pods(cluster: &Cluster) -> Result<Vec<String>> {
     let pods = cluster.api(OPERATOR_NAMESPACE, "Pod");
     let pods = pods.list(&ListParams::default()).await?;
-    let ours = pods.iter().map(ResourceExt::name_any);
+    let live = pods
+        .iter()
+        .filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    let ours = live.map(ResourceExt::name_any);
     Ok(ours.filter(|name| name.starts_with(OPERATOR)).collect())
 }
 
