@@ -82,7 +82,7 @@ pub async fn ready(paths: &Paths) -> Result<()> {
             check(paths, "kube-apiserver")?;
             run(
                 &kubectl,
-                &[&config, "get", "--raw", "/readyz", "--request-timeout=2s"],
+                &[&*config, "get", "--raw", "/readyz", "--request-timeout=2s"],
             )
             .await
             .map(drop)

@@ -121,7 +121,7 @@ pub async fn ready(paths: &Paths) -> Result<()> {
         }
         let seen = run(
             &kubectl,
-            &[&config, "get", "nodes", "-o", path, "--request-timeout=5s"],
+            &[&*config, "get", "nodes", "-o", path, "--request-timeout=5s"],
         )
         .await?;
         let ready = Node::ALL
