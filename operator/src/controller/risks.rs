@@ -9,7 +9,7 @@ use crate::names::Ordinal;
 pub(super) struct FullVolumes {
     /// The leader's volume is full, or those with space are not a majority.
     pub writes_refused: bool,
-    /// What is full and how to fix it.
+    /// Describes the full volumes and the remedy.
     pub message: String,
 }
 

@@ -20,7 +20,7 @@ async fn single(when_deleted: &str) -> World {
     World::formed(json!({ "replicas": 1, "volumeClaims": { "whenDeleted": when_deleted } })).await
 }
 
-/// What the garbage collector does for `--cascade=orphan`.
+/// Simulates garbage collection with `--cascade=orphan`.
 fn orphan(world: &World) {
     for object in world.api.0.lock().objects.values_mut() {
         if object["metadata"]["ownerReferences"][0]["kind"] == "FlowerCluster" {

@@ -1,4 +1,4 @@
-//! What the status reports about disks, nodes and memory.
+//! Status reporting for disks, nodes and memory.
 
 use serde_json::json;
 
