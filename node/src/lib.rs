@@ -1,38 +1,30 @@
 //! The database node: runs the effects that the engine decides.
 
-pub mod admin_client;
-pub mod auth;
-mod builder;
 mod capacity;
-pub mod cgroup;
 pub mod cli;
-pub mod client;
 pub mod config;
 pub mod consensus;
-pub mod deploy;
-pub mod dev;
-pub mod dial;
 pub mod env;
-pub mod explain;
-pub mod export;
-pub mod footprint;
-pub mod forward;
+pub mod group;
 pub mod host;
 pub mod http;
-pub mod import;
-pub mod logging;
 pub mod metrics;
-pub mod node;
-pub mod prepare;
-pub mod query;
-pub mod read;
-pub mod recent;
-pub mod route;
-pub mod run;
-pub mod serve;
-pub mod service;
-pub mod share;
-mod text;
-pub mod watch;
+pub mod net;
+pub mod partition;
+pub mod server;
 pub mod workers;
-pub mod write;
+
+// Module paths of the first release. `tests/released/paths.rs` checks that they resolve.
+pub use self::{
+    cli::{admin_client, client, dev, serve},
+    consensus::storage::recent,
+    group::{deploy, explain, export, import, service},
+    host::{cgroup, footprint},
+    http::auth,
+    net::{dial, forward, share},
+    partition::{
+        read::{self, query, watch},
+        write::{self, prepare, route},
+    },
+    server::{lifecycle as node, logging, run},
+};

@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use crate::{context::Ctx, crd::FlowerCluster, error::Error, labels, web::Health};
+use crate::{context::Ctx, crd::FlowerCluster, error::Error, labels, runtime::web::Health};
 
 pub mod act;
 mod admission;
@@ -35,22 +35,21 @@ pub mod apply;
 pub mod build;
 mod classes;
 mod deletion;
-pub mod footprint;
-pub mod health;
 mod maintain;
+mod measure;
 pub mod metadata;
 pub mod observe;
-pub mod observed;
-mod outlook;
 pub mod pass;
-pub mod pinned;
 pub mod plan;
 mod quota;
-pub mod raft_view;
-pub mod refused;
-mod risks;
 pub mod status;
 pub mod validate;
+
+// Module paths of the first release.
+pub use self::{
+    observe::{observed, pinned, raft_view},
+    status::{footprint, health, refused},
+};
 
 /// A FlowerCluster as it is watched. With one that cannot be read no list of them could: its own
 /// pass, which reads it anew, says why.

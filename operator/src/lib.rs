@@ -13,8 +13,9 @@ pub mod error;
 pub mod events;
 pub mod failpoint;
 pub mod labels;
-mod listen;
 pub mod metrics;
 pub mod names;
-pub mod run;
-pub mod web;
+pub mod runtime;
+
+// Module paths of the first release.
+pub use runtime::{run, web};

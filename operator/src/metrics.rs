@@ -1,17 +1,10 @@
 //! The operator's own metrics. A cluster's series are removed when it is deleted.
 
-use std::{future::Future, time::Instant};
+use std::time::Instant;
 
 use prometheus::{
     Encoder, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
     IntGaugeVec, Opts, Registry, TextEncoder,
-};
-
-use crate::{
-    controller::{
-        act::Acted, observed::AuthView, plan::Step, status::Inputs, validate::ValidatedCluster,
-    },
-    error::Error,
 };
 
 /// Ends of a pass, so that every counter starts at 0.
@@ -40,26 +33,23 @@ pub struct Metrics {
     registry: Registry,
     passes: IntCounterVec,
     pass_seconds: Histogram,
-    steps: IntCounterVec,
-    step_seconds: HistogramVec,
+    pub(crate) steps: IntCounterVec,
+    pub(crate) step_seconds: HistogramVec,
     errors: IntCounterVec,
     watch_errors: IntCounter,
     backoff: IntGauge,
     leader: IntGauge,
-    members: IntGaugeVec,
-    margin: IntGaugeVec,
-    stored: IntGaugeVec,
-    resident: IntGaugeVec,
-    catching_up: IntGaugeVec,
-    oom_kills: IntCounterVec,
+    pub(crate) members: IntGaugeVec,
+    pub(crate) margin: IntGaugeVec,
+    pub(crate) stored: IntGaugeVec,
+    pub(crate) resident: IntGaugeVec,
+    pub(crate) catching_up: IntGaugeVec,
+    pub(crate) oom_kills: IntCounterVec,
 }
 
 impl Metrics {
-    /// Registers everything; counters start at 0.
-    ///
-    /// # Errors
-    /// Never, unless two families have one name.
-    pub fn new() -> Result<Self, prometheus::Error> {
+    /// Registers all families, with zeroed counters for the named steps.
+    pub(crate) fn with_steps(steps: &[&str]) -> Result<Self, prometheus::Error> {
         let cluster = ["namespace", "flower_cluster"];
         let metrics = Self {
             passes: counters("passes_total", "Reconciliations by outcome.", &["outcome"])?,
@@ -117,7 +107,7 @@ impl Metrics {
             registry: Registry::new(),
         };
         metrics.register()?;
-        metrics.start_at_zero();
+        metrics.start_at_zero(steps);
         Ok(metrics)
     }
 
@@ -146,11 +136,11 @@ impl Metrics {
         r.register(Box::new(info))
     }
 
-    fn start_at_zero(&self) {
+    fn start_at_zero(&self, steps: &[&str]) {
         for outcome in OUTCOMES {
             self.passes.with_label_values(&[outcome]);
         }
-        for step in Step::NAMES {
+        for step in steps.iter().copied() {
             self.step_seconds.with_label_values(&[step]);
             for outcome in STEP_OUTCOMES {
                 self.steps.with_label_values(&[step, outcome]);
@@ -170,31 +160,6 @@ impl Metrics {
         self.passes.with_label_values(&[outcome]).inc();
         self.pass_seconds.observe(began.elapsed().as_secs_f64());
     }
-    /// Runs a step and counts it.
-    ///
-    /// # Errors
-    /// Those of the step.
-    pub async fn step(
-        &self,
-        step: &Step,
-        run: impl Future<Output = Result<Acted, Error>>,
-    ) -> Result<Acted, Error> {
-        if *step == Step::None {
-            return run.await;
-        }
-        let began = Instant::now();
-        let result = run.await;
-        let outcome = match &result {
-            Ok(Acted::Held(_) | Acted::Stale(_) | Acted::BundleRefused(_)) => "held",
-            Ok(_) => "done",
-            Err(_) => "failed",
-        };
-        self.steps.with_label_values(&[step.name(), outcome]).inc();
-        self.step_seconds
-            .with_label_values(&[step.name()])
-            .observe(began.elapsed().as_secs_f64());
-        result
-    }
     /// A pass failed.
     pub fn error(&self, category: &str) {
         self.errors.with_label_values(&[category]).inc();
@@ -210,73 +175,6 @@ impl Metrics {
     /// This replica holds the Lease, or not.
     pub fn leader(&self, leads: bool) {
         self.leader.set(i64::from(leads));
-    }
-
-    /// Gauges of a cluster.
-    pub fn cluster(&self, cluster: &ValidatedCluster, inputs: &Inputs<'_>) {
-        let labels = [cluster.namespace.as_str(), cluster.name.as_str()];
-        let role = |role: &str, number: usize| {
-            self.members
-                .with_label_values(&[labels[0], labels[1], role])
-                .set(whole(number));
-        };
-        let known = inputs.observed.group(cluster.group);
-        let asked = matches!(inputs.observed.auth, AuthView::Present(_));
-        let margin = match inputs.view {
-            Some(view) => {
-                let voters = view.voters();
-                let good = voters.iter().filter(|id| view.caught_up(**id)).count();
-                role("voter", voters.len());
-                role("learner", view.learners().len());
-                Some(whole(good) - whole(voters.len() / 2 + 1))
-            }
-            None if asked && known.is_some_and(|group| group.bootstrapped) => Some(-1),
-            // A group that is not there yet, or that could not be asked, has not lost its quorum.
-            None => None,
-        };
-        let silent = inputs.observed.nodes.len() - inputs.observed.reports().count();
-        role("unreachable", silent);
-        match margin {
-            Some(margin) => self.margin.with_label_values(&labels).set(margin),
-            None => drop(self.margin.remove_label_values(&labels)),
-        }
-        let reports = || {
-            inputs
-                .observed
-                .reports()
-                .map(|(_, report)| &report.footprint)
-        };
-        let stored = reports().map(|one| one.stored_bytes).max();
-        self.stored
-            .with_label_values(&labels)
-            .set(bytes(stored.unwrap_or(0)));
-        // Absent when one is unknown, never too small.
-        match reports().map(|one| one.resident_bytes).sum::<Option<u64>>() {
-            Some(resident) => self
-                .resident
-                .with_label_values(&labels)
-                .set(bytes(resident)),
-            None => drop(self.resident.remove_label_values(&labels)),
-        }
-        let left = inputs.view.map_or(0, |view| {
-            let images = view.followers.values().filter_map(|lag| lag.image);
-            images
-                .map(|image| image.total_bytes.saturating_sub(image.sent_bytes))
-                .sum()
-        });
-        self.catching_up.with_label_values(&labels).set(bytes(left));
-    }
-
-    /// Exports `status.oomKills`, which survives restarts of both the pods and the operator.
-    pub fn oom_kills(&self, cluster: &ValidatedCluster, total: i32) {
-        let counter = self
-            .oom_kills
-            .with_label_values(&[cluster.namespace.as_str(), cluster.name.as_str()]);
-        let total = u64::try_from(total).unwrap_or(0);
-        if total < counter.get() {
-            counter.reset();
-        }
-        counter.inc_by(total - counter.get());
     }
 
     /// Removes a cluster's series.
@@ -326,10 +224,6 @@ fn seconds(what: &str, help: &str) -> HistogramOpts {
     HistogramOpts::from(named(&format!("{what}_duration_seconds"), help))
 }
 
-fn whole(number: usize) -> i64 {
-    i64::try_from(number).unwrap_or(i64::MAX)
-}
-
-fn bytes(number: u64) -> i64 {
+pub(crate) fn whole(number: usize) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }

@@ -6,10 +6,12 @@ use std::{collections::BTreeMap, sync::Arc};
 use flower_api::{Revision, manifest::Manifest};
 
 use crate::{
+    data::{
+        key::{Space, meta},
+        view::{Patch, PatchBuilder, View},
+    },
     derived::Generation,
     error::ViewError,
-    key::{Space, meta},
-    view::{Patch, PatchBuilder, View},
 };
 
 pub(crate) use build::Step;

@@ -1,4 +1,22 @@
-//! Errors of reading the state.
+//! Errors of calls and of reading the state.
+
+use flower_api::wire::Problem;
+
+/// Why a call has no result. Nothing was written.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum CallError {
+    /// The call is refused: `invalid-args`, `unknown-function`, `budget`, `too-large`,
+    /// `timeout` (the deadline passed; nothing was applied), or `internal` (the function threw).
+    #[error("{0}")]
+    Refused(Problem),
+    /// The function threw a declared fault: code `fault:<name>`. With an idempotency key it
+    /// becomes a receipt.
+    #[error("{0}")]
+    Fault(Problem),
+    /// The state cannot be read.
+    #[error(transparent)]
+    Storage(#[from] ViewError),
+}
 
 /// The state could not be read: the disk or the file failed. Never the caller's fault;
 /// the node that sees it stops.

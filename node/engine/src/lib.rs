@@ -1,34 +1,30 @@
 //! The engine: records, indexes, JavaScript; pure over a [`View`]. Time and randomness are
 //! arguments. No clock, no tokio, no redb, no openraft here.
 
-mod codec;
-mod cursor;
+pub mod admin;
+pub mod data;
 pub mod deploy;
 pub mod derived;
-pub mod entry;
 pub mod error;
-pub mod explain;
-pub mod export;
-pub mod import;
 pub mod js;
-pub mod key;
-pub mod lane;
 pub mod limits;
-pub mod lint;
-mod moments;
 mod problem;
-mod range;
-pub mod reads;
-pub mod receipt;
-mod record;
-mod transaction;
-mod types;
-pub mod view;
+pub mod sequencer;
+pub mod txn;
 
+pub use data::entry::{Entry, EntryKind};
+pub use data::key::Space;
+pub use data::view::{Direction, Overlay, Patch, PatchBuilder, View, Write};
 pub use deploy::{DeployError, Deployment, PlannedDeployment};
-pub use entry::{Entry, EntryKind};
+pub use error::CallError;
 pub use error::ViewError;
-pub use js::{BundleError, CallError, Cost, Deadline, Evaluated, Isolate, Limits, Stamp, inspect};
-pub use key::Space;
-pub use reads::{ReadSet, ReadSetBuilder, Window};
-pub use view::{Direction, Overlay, Patch, PatchBuilder, View, Write};
+pub use js::{BundleError, Cost, Deadline, Evaluated, Isolate, Limits, Stamp, inspect};
+pub use txn::reads::{ReadSet, ReadSetBuilder, Window};
+
+// Module paths of the first release.
+pub use self::{
+    admin::{explain, export, import, lint},
+    data::{entry, key, view},
+    sequencer as lane,
+    txn::{reads, receipt},
+};

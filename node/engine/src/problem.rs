@@ -2,7 +2,7 @@
 
 use flower_api::wire::{Problem, code};
 
-use crate::{js::CallError, limits::Limits};
+use crate::{error::CallError, limits::Limits};
 
 /// A budget of `limits` is used up: which one, its limit, and the setting to change.
 pub(crate) fn budget(limits: &Limits, what: &str, limit: u64, setting: &'static str) -> CallError {

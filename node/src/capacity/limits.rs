@@ -8,10 +8,12 @@ use flower_api::{
 };
 
 use crate::{
-    cgroup::{Cgroup, cpu_limit, memory_limit},
     config::Config,
-    host::Host,
-    service::Service,
+    group::service::Service,
+    host::{
+        Host,
+        cgroup::{Cgroup, cpu_limit, memory_limit},
+    },
 };
 
 const POLL_EVERY: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use flower_api::{capacity::Capacity, sizing::MemoryPlan};
 use flower_store::compaction;
 
-use crate::{env::Fatal, service::Service};
+use crate::{env::Fatal, group::service::Service};
 use history::{History, Sample};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);

@@ -56,7 +56,7 @@ fn source(input: impl Read) -> io::Result<String> {
             "it exceeds the maximum bundle size of {limit} bytes"
         )));
     }
-    crate::text::decode(&bytes)
+    super::text::decode(&bytes)
 }
 
 /// What to do about a file that is no JavaScript, by its name.

@@ -9,8 +9,12 @@ use flower_api::wire::{Outcome, Problem, ReadClass, code, header};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{ClientTarget, Failure, Output, print, progress::showing};
-use crate::client::{Answer, Api, NoAnswer};
+use super::{
+    ClientTarget, Failure, Output,
+    client::{Answer, Api, NoAnswer},
+    print,
+    progress::showing,
+};
 
 /// One attempt; a node answers a call within its own limit, which is shorter.
 const ATTEMPT: Duration = Duration::from_secs(15);

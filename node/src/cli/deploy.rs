@@ -11,8 +11,11 @@ use flower_api::{
     report::BuildInfo,
 };
 
-use super::{AdminTarget, Failure, Output, bundle, print, progress::showing, status::admin_url};
-use crate::{admin_client::AdminClient, config::CallLimits};
+use super::{
+    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, print, progress::showing,
+    status::admin_url,
+};
+use crate::config::CallLimits;
 
 /// Between two looks at a build.
 const LOOK_EVERY: Duration = Duration::from_secs(2);

@@ -8,8 +8,7 @@ use flower_api::{
 };
 use serde_json::{Value, json};
 
-use super::{Output, print};
-use crate::client::NoAnswer;
+use super::{Output, client::NoAnswer, print};
 
 /// Exit codes; the help of `flower` lists them.
 pub mod exit {

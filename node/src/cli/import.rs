@@ -17,14 +17,16 @@ use flower_api::{
 use indicatif::ProgressBar;
 
 use super::{
-    AdminTarget, Failure, Output, bundle,
+    AdminTarget, Failure, Output,
+    admin_client::AdminClient,
+    bundle,
     export::{
         Summary,
         check::{Check, Whole, kind},
         style,
     },
+    text,
 };
-use crate::{admin_client::AdminClient, text};
 
 /// Rows whose derived values are evaluated in one step, at first.
 const BUILD_ROWS: u64 = 256;

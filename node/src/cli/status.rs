@@ -10,8 +10,10 @@ use flower_api::{
 };
 use serde::Serialize;
 
-use super::{AdminTarget, Failure, Output, print, progress::showing};
-use crate::{admin_client::AdminClient, client::UNRESOLVED};
+use super::{
+    AdminTarget, Failure, Output, admin_client::AdminClient, client::UNRESOLVED, print,
+    progress::showing,
+};
 
 /// A member that its leader heard of this lately runs.
 const HEARD_MS: u64 = 3_000;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use flower_api::admin::Endpoint;
 
-use super::Failure;
-use crate::{admin_client::AdminClient, auth, client::Api, host::Host};
+use super::{Failure, admin_client::AdminClient, client::Api};
+use crate::{host::Host, http::auth};
 
 /// Client API URL.
 #[derive(Debug, Args)]

@@ -28,7 +28,7 @@ fn failures_have_the_codes_that_the_help_lists() {
     use flower_api::wire::Problem;
     let refused = Failure::from(Problem::new(400, "invalid-args", "t", "d"));
     let unknown = Failure::from(Problem::new(504, "timeout", "t", "d").unknown());
-    let not_sent = crate::client::NoAnswer::NotSent {
+    let not_sent = super::client::NoAnswer::NotSent {
         url: "u".into(),
         why: "w".into(),
     };

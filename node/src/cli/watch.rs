@@ -10,8 +10,12 @@ use flower_api::{
 };
 use serde_json::{json, value::RawValue};
 
-use super::{ClientTarget, Failure, Output, call::check_json, print};
-use crate::client::{Answer, Api, NoAnswer, Stream, sse::Event};
+use super::{
+    ClientTarget, Failure, Output,
+    call::check_json,
+    client::{Answer, Api, NoAnswer, Stream, sse::Event},
+    print,
+};
 
 /// A node answers within its own limit, which is shorter.
 const ATTEMPT: Duration = Duration::from_secs(15);

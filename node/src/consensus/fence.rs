@@ -16,9 +16,11 @@ use tokio::sync::oneshot;
 
 use super::{
     Raft,
-    links::Links,
+    transport::{
+        links::Links,
+        wire::{Purpose, Request, Response},
+    },
     types::position,
-    wire::{Purpose, Request, Response},
 };
 use crate::env::{Env, Mono};
 

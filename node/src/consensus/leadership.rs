@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::{
     Me, Raft,
-    state::{AppliedAt, StateStore},
+    storage::state::{AppliedAt, StateStore},
     types::Types,
 };
 use crate::env::{Env, Fatal};

@@ -2,34 +2,18 @@
 //! replicated, applied; members are added, promoted and removed; images are sent to those that
 //! the log no longer reaches. Our own types go on the wire and on disk.
 
-mod addresses;
-mod asking;
-mod catch_up;
 mod contact;
-mod copy;
 mod fence;
-mod handshake;
-mod hang;
-mod identity;
 mod leadership;
-mod links;
-mod log;
-mod membership;
-mod peers;
-mod plan;
+mod members;
 mod propose;
-mod receive;
-mod recover;
+mod recovery;
 mod report;
-mod revive;
-mod server;
 mod settings;
-mod space;
-mod state;
-mod transfer;
+mod snapshot;
+pub(crate) mod storage;
+mod transport;
 mod types;
-mod upkeep;
-mod wire;
 
 #[cfg(test)]
 mod tests;
@@ -45,26 +29,26 @@ use rand::RngCore;
 use tokio::sync::watch;
 
 pub use contact::Contact;
-pub(crate) use copy::{Copied, Placement, locate};
 pub use fence::FenceError;
-pub use handshake::{FixedSecrets, PeerSecrets};
-pub use identity::{Me, Note, Persist};
 pub use leadership::Leadership;
+pub(crate) use members::copy::{Copied, Placement, locate};
+pub use members::identity::{Me, Note, Persist};
 pub use propose::{AppliedSignal, FlushedSignal, Proposal, ProposeError};
+pub(crate) use recovery::revive::{carry_out, tell_given_up};
 pub use report::ConsensusReport;
-pub(crate) use revive::{carry_out, tell_given_up};
 pub use settings::{ConsensusSettings, Timing};
-pub use space::Hold;
-pub use state::AppliedAt;
+pub use storage::space::Hold;
+pub use storage::state::AppliedAt;
+pub use transport::handshake::{FixedSecrets, PeerSecrets};
 
 use crate::env::{Env, Fatal, Mono};
 use fence::Fences;
-use links::Links;
-use log::{FlushedLog, LogStore};
-use server::Server;
-use space::Space;
-use state::StateStore;
-use transfer::Outgoing;
+use snapshot::transfer::Outgoing;
+use storage::log::{FlushedLog, LogStore};
+use storage::space::Space;
+use storage::state::StateStore;
+use transport::links::Links;
+use transport::server::Server;
 use types::Types;
 
 pub(crate) type Raft = openraft::Raft<Types, StateStore>;
@@ -142,7 +126,7 @@ impl Consensus {
         let outgoing = Arc::new(Outgoing::new(&space));
         outgoing.set_bandwidth(settings.snapshot_bandwidth_bytes);
         let config = settings.timing.config(&me)?;
-        let network = peers::Network {
+        let network = transport::peers::Network {
             links: links.clone(),
             outgoing: outgoing.clone(),
         };
@@ -163,7 +147,7 @@ impl Consensus {
         };
         env.tasks.spawn("peer port", server.run(listener));
         let watched = leadership::watch(env, &raft, &state, &me);
-        upkeep::start(env, &raft, &state, &log, &outgoing, &space, &settings);
+        storage::upkeep::start(env, &raft, &state, &log, &outgoing, &space, &settings);
         let opened = Self(Arc::new(Inner {
             env: env.clone(),
             fences: Fences::new(env, &raft, &links),
@@ -185,9 +169,12 @@ impl Consensus {
             hangs: AtomicBool::new(false),
             listening,
         }));
-        env.tasks.spawn("volume", hang::watch(opened.clone()));
         env.tasks
-            .spawn("peer addresses", addresses::refresh(opened.clone()));
+            .spawn("volume", storage::hang::watch(opened.clone()));
+        env.tasks.spawn(
+            "peer addresses",
+            transport::addresses::refresh(opened.clone()),
+        );
         Ok(opened)
     }
 
@@ -258,7 +245,7 @@ impl Consensus {
     }
 
     /// What was written lately.
-    pub fn recent(&self) -> &crate::recent::Recent {
+    pub fn recent(&self) -> &storage::recent::Recent {
         self.0.state.recent()
     }
 
@@ -306,16 +293,16 @@ impl Consensus {
         }
         let metrics = self.metrics();
         let voters = metrics.membership_config.voter_ids().map(MemberId);
-        space::without_room(me, &voters.collect(), &low)
+        storage::space::without_room(me, &voters.collect(), &low)
     }
 
     /// Why the build of a deployment must end, for a leader; absent while there is room. Looks at
     /// its volume anew: a build may write much within a second.
     pub async fn no_room_to_build(&self) -> Option<String> {
-        let disk = space::look(&self.0.env).await;
+        let disk = storage::space::look(&self.0.env).await;
         let disk = disk.unwrap_or_else(|| self.disk());
         let mut full = self.without_room();
-        if space::is_short(&disk) {
+        if storage::space::is_short(&disk) {
             full.insert(self.0.me.member);
         }
         let members: Vec<String> = full.iter().map(ToString::to_string).collect();
@@ -326,7 +313,7 @@ impl Consensus {
                  mutations). Enlarge the volumes, then deploy again",
                 members.join(", "),
                 disk.free_bytes >> 20,
-                space::least_to_build(&disk) >> 20
+                storage::space::least_to_build(&disk) >> 20
             )
         })
     }
@@ -372,7 +359,10 @@ impl Consensus {
             return Some(said);
         }
         // Its greeting tells, whatever it answers.
-        let (purpose, question) = (wire::Purpose::Fence, wire::Request::Fence);
+        let (purpose, question) = (
+            transport::wire::Purpose::Fence,
+            transport::wire::Request::Fence,
+        );
         let asked = self
             .0
             .links

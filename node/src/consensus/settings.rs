@@ -6,7 +6,7 @@ use flower_api::limits;
 use flower_store::sabotage::{Break, is_broken};
 use openraft::{Config, SnapshotPolicy};
 
-use super::{handshake::PeerSecrets, identity::Me};
+use super::{members::identity::Me, transport::handshake::PeerSecrets};
 use crate::env::Fatal;
 
 /// Settings of consensus.

@@ -22,11 +22,12 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Front, Stage, Verdict,
+    auth::Api,
     body::{self, Bound},
     capacity, explain, exports, fork,
     problem::{method_not_allowed, not_found, respond, set},
 };
-use crate::{auth::Api, env::Mono, route::Origin, service::Service};
+use crate::{env::Mono, group::service::Service, partition::write::route::Origin};
 
 /// Bodies but for a bundle.
 pub(super) const BODY: Bound = Bound {

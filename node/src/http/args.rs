@@ -10,7 +10,7 @@ use super::{
     calls::{Call, decode},
     problem::{malformed, too_large},
 };
-use crate::share::Share;
+use crate::net::share::Share;
 
 const NO_ARGUMENTS: &str = "{}";
 

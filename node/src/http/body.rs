@@ -13,8 +13,7 @@ use tokio::sync::Semaphore;
 use super::problem::{malformed, too_large};
 use crate::{
     env::{Env, Mono},
-    forward::SMALL_BYTES,
-    share::Share,
+    net::{forward::SMALL_BYTES, share::Share},
 };
 
 /// A body's bounds, and the words for them.

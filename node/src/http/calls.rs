@@ -24,19 +24,18 @@ use tracing::Instrument;
 
 use super::{
     Front,
+    auth::Api,
     body::Bound,
     cors, mutation,
     problem::{malformed, method_not_allowed, not_found, only, respond},
     query, watch,
 };
 use crate::{
-    auth::Api,
-    dial,
     env::Mono,
+    group::service::Service,
     metrics::{CallKind, CallOutcome},
-    route::{DEADLINE_MS, Origin},
-    service::Service,
-    share::Share,
+    net::{dial, share::Share},
+    partition::write::route::{DEADLINE_MS, Origin},
 };
 
 /// Longest name of a function.

@@ -17,7 +17,7 @@ use super::{
     admin::{BODY, answer, internal, led},
     body,
 };
-use crate::service::Service;
+use crate::group::service::Service;
 
 pub(super) async fn catch_up(State(front): State<Front>, request: Request) -> Response {
     led(

@@ -19,10 +19,10 @@ use serde::Deserialize;
 use super::{
     Front,
     admin::{BODY, ESCAPED, LIMIT, led},
+    auth::Api,
     body::{self, Bound},
     problem::{malformed, respond, set},
 };
-use crate::auth::Api;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -4,6 +4,7 @@
 
 mod admin;
 mod args;
+pub mod auth;
 mod body;
 mod calls;
 mod capacity;
@@ -40,12 +41,13 @@ use flower_api::{
 use http::{HeaderMap, request::Parts};
 use rand::{RngCore, rngs::StdRng};
 
+use auth::{Api, Subject, Tokens};
+
 use crate::{
-    auth::{Api, Subject, Tokens},
     consensus::Copied,
     env::{Env, Fatal, Mono},
+    group::service::{ServeSettings, Service},
     metrics::Metrics,
-    service::{ServeSettings, Service},
 };
 
 pub use health::{Lag, Verdict};

@@ -25,10 +25,10 @@ use super::{
     problem::{malformed, respond, set},
 };
 use crate::{
-    dial,
+    group::service::Found,
     metrics::CallKind,
-    route::{KEY_MINTED, Routed, another_answer},
-    service::Found,
+    net::dial,
+    partition::write::route::{KEY_MINTED, Routed, another_answer},
 };
 
 pub(super) async fn mutation(State(front): State<Front>, mut request: Request) -> Response {

@@ -8,8 +8,8 @@ use axum::{extract::Request, middleware::Next, response::Response};
 use flower_api::wire::{Problem, code};
 use http::{header, uri::Authority};
 
-use super::{Front, problem::respond};
-use crate::{auth::Api, config::CorsOrigins};
+use super::{Front, auth::Api, problem::respond};
+use crate::config::CorsOrigins;
 
 /// What a port without tokens answers.
 #[derive(Debug, Clone)]

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     metrics::CallKind,
-    query::{canonical, is_named},
+    partition::read::query::{canonical, is_named},
 };
 
 pub(super) async fn query(State(front): State<Front>, request: Request) -> Response {

@@ -26,14 +26,14 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use super::{
+    auth::Api,
     guests::Guests,
     head_timer::{HEADER_LIMIT, HeadTimer},
     unread::Unread,
 };
 use crate::{
-    auth::Api,
     env::{ByteStream, Env, Fatal, Fut, Listener},
-    service::ServeSettings,
+    group::service::ServeSettings,
 };
 
 /// Calls of one HTTP/2 connection at a time.

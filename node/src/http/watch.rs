@@ -1,5 +1,5 @@
 //! `POST /watch` and `PATCH /watch/{id}`: what a client may ask for is checked here; what it
-//! is told comes from `crate::watch`.
+//! is told comes from `crate::partition::read::watch`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,14 +17,16 @@ use flower_api::{
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
-    Front, args, body,
+    Front, args,
+    auth::Api,
+    body,
     calls::{Answer, Call, json, passed_on, serve},
     problem::{malformed, respond, set},
 };
-use crate::{
-    auth::Api,
-    query::{Key, canonical},
-    watch::{self, Allowed, Wanted, hub::Ask},
+use crate::partition::read::{
+    query::canonical,
+    shared::{hub::Ask, key::Key},
+    watch::{self, Allowed, Wanted},
 };
 
 /// Longest id of a query within a watch.

@@ -24,6 +24,19 @@ pub struct FileUse {
     pub fragmented: Option<u64>,
 }
 
+/// Counts of the watches.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct WatchStats {
+    /// Open.
+    pub open: u64,
+    /// Distinct queries that are watched.
+    pub queries: u64,
+    /// Steps put on their way since the start.
+    pub steps: u64,
+    /// Bytes of names, arguments and frames.
+    pub bytes: u64,
+}
+
 /// Absent is what nobody knows (now).
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Observed {
@@ -38,7 +51,7 @@ pub struct Observed {
     /// Evaluations of queries.
     pub query_evaluations: Option<u64>,
     /// Watches.
-    pub watches: Option<crate::watch::WatchStats>,
+    pub watches: Option<WatchStats>,
     /// Files: `state`, `raft`.
     pub files: Vec<(&'static str, FileUse)>,
     /// Records by class of key.

@@ -133,7 +133,7 @@ fn observed() -> Observed {
         recent_bytes: Some(1),
         query_cache: Some(cache),
         query_evaluations: Some(5),
-        watches: Some(crate::watch::WatchStats {
+        watches: Some(super::WatchStats {
             open: 1,
             queries: 2,
             steps: 3,

@@ -6,6 +6,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod paths;
 #[path = "../support/mod.rs"]
 mod support;
 

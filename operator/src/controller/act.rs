@@ -19,10 +19,12 @@ use serde_json::{Value, json};
 
 use super::{
     admission,
-    observe::endpoint,
-    observed::{AuthView, Observed},
+    observe::{
+        endpoint,
+        observed::{AuthView, Observed},
+        raft_view::RaftView,
+    },
     plan::{Hold, Plan, Step},
-    raft_view::RaftView,
     status,
     validate::ValidatedCluster,
 };

@@ -4,7 +4,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, Resource, api::PostParams};
 use serde_json::json;
 
-use super::{build::statefulset, observed::Observed, quota, validate::ValidatedCluster};
+use super::{build::statefulset, observe::observed::Observed, quota, validate::ValidatedCluster};
 use crate::{
     context::Ctx,
     error::Error,

@@ -19,9 +19,11 @@ use serde_json::{Value, json};
 use super::{
     build::{Kind, Manifest},
     metadata,
-    observe::live,
-    observed::{AuthView, Observed},
-    raft_view::RaftView,
+    observe::{
+        live,
+        observed::{AuthView, Observed},
+        raft_view::RaftView,
+    },
     validate::ValidatedCluster,
 };
 use crate::{

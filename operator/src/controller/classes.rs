@@ -3,7 +3,7 @@
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::{Api, api::ListParams};
 
-use super::{observed::Observed, validate::ValidatedCluster};
+use super::{observe::observed::Observed, validate::ValidatedCluster};
 use crate::context::Ctx;
 
 /// `None` if no decision depends on them or they cannot be read. Nothing is replaced then.

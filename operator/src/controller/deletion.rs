@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{apply, observe, pass::End, refused};
+use super::{apply, observe, pass::End, status::refused};
 use crate::{
     conditions::{self, Type},
     context::Ctx,

@@ -21,8 +21,7 @@ use super::{
     act::{self, Stage},
     build::{CONTAINER, statefulset},
     metadata,
-    observe::endpoint,
-    observed::AuthView,
+    observe::{endpoint, observed::AuthView},
     plan::{
         Facts, Hold, Plan, Requeue,
         tasks::{self, Task},

@@ -10,7 +10,7 @@ use kube::{
 };
 use serde_json::{Map, Value, json};
 
-use super::{apply, observed::Observed, validate::ValidatedCluster};
+use super::{apply, observe::observed::Observed, validate::ValidatedCluster};
 use crate::{context::Ctx, error::Error, labels};
 
 type Pairs = BTreeMap<String, String>;

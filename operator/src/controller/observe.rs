@@ -1,6 +1,10 @@
 //! Reads the world for one pass: live reads, never a cache, because a stale one must not
 //! authorise the removal of a member. I/O only; decides nothing.
 
+pub mod observed;
+pub mod pinned;
+pub mod raft_view;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -29,16 +33,17 @@ use sha2::{Digest, Sha256};
 
 use super::{
     build::{self, Kind},
-    observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView},
-    pinned,
     plan::copies,
-    raft_view::{NoLeader, RaftView},
     validate::ValidatedCluster,
 };
+
+use observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView};
+
 use crate::{
     conditions::Reason, context::Ctx, crd::FlowerClusterStatus, error::Error, labels,
     names::Ordinal,
 };
+use raft_view::{NoLeader, RaftView};
 
 /// How long the answer to "does the PodMonitor's CRD exist" is good for.
 const DISCOVERY_SECONDS: u64 = 60;

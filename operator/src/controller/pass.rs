@@ -5,13 +5,14 @@ use kube::Api;
 
 use super::{
     act::{self, Acted, Stage},
-    admission, apply, build, classes, deletion, maintain, metadata, observe,
-    observed::{AppView, Observed},
-    outlook,
+    admission, apply, build, classes, deletion, maintain, metadata,
+    observe::{
+        self,
+        observed::{AppView, Observed},
+        raft_view::RaftView,
+    },
     plan::{self, Facts, Hold, Plan, Requeue, Step},
-    raft_view::RaftView,
-    refused,
-    status::{self, Inputs},
+    status::{self, Inputs, outlook, refused},
     validate::{self, Refusal, ValidatedCluster},
 };
 use crate::{

@@ -10,8 +10,10 @@ use flower_api::{
 use k8s_openapi::jiff::Timestamp;
 
 use super::{
-    observed::{AppView, AuthView, Observed},
-    raft_view::{NoLeader, RaftView},
+    observe::{
+        observed::{AppView, AuthView, Observed},
+        raft_view::{NoLeader, RaftView},
+    },
     validate::ValidatedCluster,
 };
 use crate::{conditions::Reason, names::Ordinal};

@@ -2,6 +2,12 @@
 //! computation is pure; positions and lag stay out of it, or every write to the database
 //! would wake the operator.
 
+pub mod footprint;
+pub mod health;
+pub(super) mod outlook;
+pub mod refused;
+pub(super) mod risks;
+
 use flower_api::{
     ids::MemberId,
     report::{Lifecycle, Role},
@@ -11,13 +17,14 @@ use kube::{Api, ResourceExt, api::PostParams};
 
 use super::{
     act::Acted,
-    footprint, health,
-    observed::{AppView, NodeView, Observed},
-    outlook,
+    observe::{
+        observed::{AppView, NodeView, Observed},
+        raft_view::RaftView,
+    },
     plan::{Hold, Plan, Step, copies},
-    raft_view::RaftView,
     validate::{Refusal, ValidatedCluster},
 };
+
 use crate::{
     amount,
     conditions::{self, Reason, Type, Wanted},

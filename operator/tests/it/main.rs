@@ -16,6 +16,7 @@ mod pods;
 mod reconcile;
 mod recovery;
 mod refused;
+mod released_paths;
 mod resize;
 mod risks;
 mod rollout;

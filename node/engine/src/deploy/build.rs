@@ -9,12 +9,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{Deployment, record::damaged, walk::Stretch};
 use crate::{
+    data::{
+        key::{Space, meta},
+        record::Row,
+        types::{self, Errors},
+        view::View,
+    },
     derived::Generation,
     error::ViewError,
-    key::{Space, meta},
-    record::Row,
-    types::{self, Errors},
-    view::View,
 };
 
 /// An index that the deployment adds to a table.

@@ -2,7 +2,7 @@
 
 use flower_api::manifest::{Derived, FieldType, Index, Manifest, Materialize, Table};
 
-use crate::types;
+use crate::data::types;
 
 /// One difference. Names are `table` or `table.index` or `table.field`.
 #[derive(Debug, Clone, PartialEq)]

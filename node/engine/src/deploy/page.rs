@@ -15,11 +15,12 @@ use super::{
     plan, record as stored, walk,
 };
 use crate::{
-    error::ViewError,
-    js::CallError,
-    key::{Space, meta},
-    record,
-    view::{Overlay, Patch, PatchBuilder, View},
+    data::{
+        key::{Space, meta},
+        record,
+        view::{Overlay, Patch, PatchBuilder, View},
+    },
+    error::{CallError, ViewError},
 };
 
 /// Bytes of index entries that one page writes.

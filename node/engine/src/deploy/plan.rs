@@ -19,10 +19,12 @@ use super::{
     walk,
 };
 use crate::{
+    data::{
+        key::{Space, meta},
+        view::{PatchBuilder, View},
+    },
     derived::Generation,
     error::ViewError,
-    key::{Space, meta},
-    view::{PatchBuilder, View},
 };
 
 /// Rows that are looked at at once for whether they fit, of all tables; a build looks at the rest.

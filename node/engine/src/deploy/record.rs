@@ -10,10 +10,12 @@ use sha2::{Digest, Sha256};
 
 use super::Deployment;
 use crate::{
+    data::{
+        key::{Space, meta},
+        view::View,
+    },
     derived::Generation,
     error::ViewError,
-    key::{Space, meta},
-    view::View,
 };
 
 /// Format of bundle records; the first byte after the revision.

@@ -5,13 +5,15 @@ use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
 use super::{Deployment, build, record as stored, walk};
 use crate::{
-    codec,
+    data::{
+        codec,
+        key::{Space, meta},
+        range::ROW_TAIL,
+        record,
+        view::{Direction, Patch, PatchBuilder, View},
+    },
     derived::{CellId, Generation},
     error::ViewError,
-    key::{Space, meta},
-    range::ROW_TAIL,
-    record,
-    view::{Direction, Patch, PatchBuilder, View},
 };
 
 /// Names in use: of the application that runs, and of the one that is being built.

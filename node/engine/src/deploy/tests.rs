@@ -5,10 +5,12 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::{
+    data::{
+        key::Space,
+        record,
+        view::{MemoryView, PatchBuilder},
+    },
     js::{Deadline, Isolate, Limits, Stamp, inspect},
-    key::Space,
-    record,
-    view::{MemoryView, PatchBuilder},
 };
 
 fn bundle(tables: &str) -> String {
@@ -207,7 +209,7 @@ fn entries_that_are_left_over_are_never_read() {
 fn crowd(site: &mut Site, rows: u64) {
     let mut patch = PatchBuilder::new();
     for n in 0..rows {
-        let id = crate::codec::mint_id(Revision(1_000), n as u32).unwrap();
+        let id = crate::data::codec::mint_id(Revision(1_000), n as u32).unwrap();
         patch.put(
             Space::Data,
             record::row_key("things", &id),
@@ -364,7 +366,7 @@ fn an_entry_of_the_largest_size_fits_whatever_the_index_is_stored_as() {
     let indexed = "table('things', { s: t.text() }, { indexes: { byS: ['s'] } });";
     let row = |bytes: usize| json!([{ "s": "x".repeat(bytes) }]);
     // Beside the text: what begins the key, three bytes around it, the id.
-    let beside = record::index_prefix("things", "byS").len() + 3 + crate::codec::ID_CHARS;
+    let beside = record::index_prefix("things", "byS").len() + 3 + crate::data::codec::ID_CHARS;
     let most = flower_api::limits::KEY_BYTES as usize - beside;
     Site::new(indexed).fill(row(most));
     let mut later = Site::new(base);
@@ -476,7 +478,7 @@ fn rows_of_a_large_table_are_tried_in_pages() {
     let begun = || {
         let mut site = Site::new(PLAIN);
         for n in 0..3_000 {
-            let id = crate::codec::mint_id(Revision(1_000), n).unwrap();
+            let id = crate::data::codec::mint_id(Revision(1_000), n).unwrap();
             let mut patch = PatchBuilder::new();
             let key = record::row_key("things", &id);
             patch.put(
@@ -496,7 +498,7 @@ fn rows_of_a_large_table_are_tried_in_pages() {
     let mut site = begun();
     odd(
         &mut site,
-        &crate::codec::mint_id(Revision(2_000), 0).unwrap(),
+        &crate::data::codec::mint_id(Revision(2_000), 0).unwrap(),
     );
     let why = site.deploy(stricter).unwrap_err();
     assert!(why.contains("must be at most 8, not 9"), "{why}");
@@ -582,7 +584,7 @@ fn damaged_records_are_told() {
         assert!(load(&site.view, &hash).is_err());
     }
     let mut patch = PatchBuilder::new();
-    patch.put(Space::Meta, crate::key::meta::ACTIVE, &b"{"[..]);
+    patch.put(Space::Meta, crate::data::key::meta::ACTIVE, &b"{"[..]);
     site.view.apply(&patch.seal());
     assert!(active(&site.view).is_err());
     assert!(matches!(
@@ -637,7 +639,7 @@ fn a_sweep_goes_over_large_rows_a_few_at_a_time() {
         let key = record::row_key("things", &format!("{n:02}"));
         patch.put(Space::Data, key, vec![0; walk::AT_ONCE / 4]);
     }
-    patch.put(Space::Meta, crate::key::meta::SWEEP, &b""[..]);
+    patch.put(Space::Meta, crate::data::key::meta::SWEEP, &b""[..]);
     site.view.apply(&patch.seal());
     let mut rounds = 0;
     while let Some(patch) = sweep(&site.view, 100).unwrap() {

@@ -8,12 +8,14 @@ use flower_api::plain;
 
 use super::Deployment;
 use crate::{
-    codec,
+    data::{
+        codec,
+        key::Space,
+        range::ROW_TAIL,
+        record::{self, Row},
+        view::{Direction, View},
+    },
     error::ViewError,
-    key::Space,
-    range::ROW_TAIL,
-    record::{self, Row},
-    view::{Direction, View},
 };
 
 /// Rows of a table that are counted; of a larger one their number is estimated.

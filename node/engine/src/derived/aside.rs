@@ -10,12 +10,14 @@ use super::{
     cell::CellId,
 };
 use crate::{
+    data::{
+        key::{Space, meta},
+        record::{self, Row},
+        view::PatchBuilder,
+    },
     deploy::{self, Build},
-    key::{Space, meta},
     limits::setting,
-    record::{self, Row},
-    transaction::{Result, Transaction},
-    view::PatchBuilder,
+    txn::transaction::{Result, Transaction},
 };
 
 /// What a mutation of the application that runs writes for a build: outside its own budgets.

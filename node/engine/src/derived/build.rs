@@ -18,12 +18,14 @@ use super::{
     evaluate::Step,
 };
 use crate::{
+    data::{
+        key::Space,
+        record::{self, Row},
+    },
     deploy::{self, Build, Deployment, PageTask, walk},
-    key::Space,
     limits::{Cost, Limits},
     problem,
-    record::{self, Row},
-    transaction::{Result, Transaction, damaged},
+    txn::transaction::{Result, Transaction, damaged},
 };
 
 /// Rows of a page; fewer when other shares are used up before.

@@ -9,7 +9,7 @@ use flower_api::{PartitionId, Revision, limits, manifest::Derived, plain};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::{
+use crate::data::{
     codec,
     key::Space,
     record,

@@ -11,12 +11,14 @@ use super::{
     target, values,
 };
 use crate::{
+    data::{
+        key::Space,
+        range::{KeyRange, ROW_TAIL},
+        record,
+        view::{Direction, View},
+    },
     deploy::Deployment,
     error::ViewError,
-    key::Space,
-    range::{KeyRange, ROW_TAIL},
-    record,
-    view::{Direction, View},
 };
 
 /// What does not hold of the cells in `view` that are of the deployment's generation, a line
@@ -32,8 +34,8 @@ pub fn check(view: &dyn View, deployment: &Deployment) -> Vec<String> {
 
 /// Puts the reader records of spanning windows back to where the format before had them.
 #[cfg(test)]
-pub(crate) fn to_old_readers(view: &dyn View, of: Generation) -> crate::view::Patch {
-    let mut patch = crate::view::PatchBuilder::new();
+pub(crate) fn to_old_readers(view: &dyn View, of: Generation) -> crate::data::view::Patch {
+    let mut patch = crate::data::view::PatchBuilder::new();
     for space in [Space::Data, Space::Cells] {
         for (key, value) in all(view, space).unwrap_or_default() {
             let Some((id, cell)) = CellId::at(space, &key).zip(Cell::decode(&value)) else {

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use super::{cell::CellId, target};
-use crate::transaction::{Result, Transaction};
+use crate::txn::transaction::{Result, Transaction};
 
 impl Transaction {
     /// Decides about a cell that was put off, when nothing else is dirty: lets it be evaluated,

@@ -6,9 +6,9 @@ use bytes::Bytes;
 
 use super::{build::KEPT, cell::CellId};
 use crate::{
-    key::Space,
+    data::key::Space,
     limits::Cost,
-    transaction::{Result, Transaction},
+    txn::transaction::{Result, Transaction},
 };
 
 /// Cells without a reader that one page looks at again.

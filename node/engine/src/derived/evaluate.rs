@@ -18,10 +18,13 @@ use super::{
     target,
 };
 use crate::{
+    data::{
+        record,
+        types::{self, Errors},
+    },
     limits::setting,
-    problem, record,
-    transaction::{DbError, Result, Transaction},
-    types::{self, Errors},
+    problem,
+    txn::transaction::{DbError, Result, Transaction},
 };
 
 /// Evaluations within each other at once.

@@ -10,7 +10,7 @@ use super::{
     cell::CellId,
     target::{self, IndexName},
 };
-use crate::{reads::Window, record};
+use crate::{data::record, txn::reads::Window};
 
 #[derive(Debug)]
 enum Dep {

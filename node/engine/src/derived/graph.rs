@@ -13,14 +13,11 @@ use super::{
     target::{self, IndexName},
 };
 use crate::{
+    data::{key::Space, range::KeyRange, view::Direction},
     deploy::is_planted,
-    error::ViewError,
-    js::CallError,
-    key::Space,
+    error::{CallError, ViewError},
     problem,
-    range::KeyRange,
-    transaction::{DbError, Result, Transaction},
-    view::Direction,
+    txn::transaction::{DbError, Result, Transaction},
 };
 
 /// A cell that the call has met.
@@ -109,7 +106,12 @@ impl Graph {
     }
 
     /// The function that runs has walked entries of an index.
-    pub fn read_window(&mut self, index: &IndexName, window: crate::reads::Window, present: bool) {
+    pub fn read_window(
+        &mut self,
+        index: &IndexName,
+        window: crate::txn::reads::Window,
+        present: bool,
+    ) {
         if let Some(frame) = self.frames.last_mut() {
             frame.window(index, window, present);
         }

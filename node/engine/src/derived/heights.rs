@@ -9,7 +9,7 @@ use super::{cell::CellId, target};
 use crate::{
     deploy::is_planted,
     problem,
-    transaction::{Result, Transaction},
+    txn::transaction::{Result, Transaction},
 };
 
 /// Cells of a path that an error names at its beginning and at its end.

@@ -10,11 +10,9 @@ use super::{
     target::{self, IndexName},
 };
 use crate::{
+    data::{key::Space, range::KeyRange, view::Direction},
     deploy::is_planted,
-    key::Space,
-    range::KeyRange,
-    transaction::{Result, Transaction},
-    view::Direction,
+    txn::transaction::{Result, Transaction},
 };
 
 /// By what begins the keys of readers: what of the changed entries' keys follows it.

@@ -6,8 +6,8 @@ use flower_api::wire::code;
 
 use super::{cell::CellId, evaluate::Step};
 use crate::{
-    js::CallError,
-    transaction::{DbError, Result, Transaction},
+    error::CallError,
+    txn::transaction::{DbError, Result, Transaction},
 };
 
 impl Transaction {

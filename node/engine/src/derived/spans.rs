@@ -13,7 +13,7 @@
 use std::{collections::BTreeSet, ops::Bound};
 
 use super::cell::CellId;
-use crate::{codec, range::KeyRange};
+use crate::data::{codec, range::KeyRange};
 
 /// What follows the values that a window shares, in the key of its reader record; also in
 /// [`super::target`], which has 0 and 1 in the same place.
@@ -239,8 +239,10 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::key::Space;
-    use crate::reads::{Window, window_of};
+    use crate::{
+        data::key::Space,
+        txn::reads::{Window, window_of},
+    };
 
     const BEGIN: &[u8] = b"begin";
 

@@ -11,7 +11,10 @@ use super::{
     cell::{CellId, Generation},
     spans,
 };
-use crate::{codec, reads::Window, record};
+use crate::{
+    data::{codec, record},
+    txn::reads::Window,
+};
 
 const ROW: u8 = b'r';
 const CELL: u8 = b'c';
@@ -273,9 +276,11 @@ mod tests {
 
     use super::*;
     use crate::{
-        key::Space,
-        range::{self, IdTail},
-        reads::window_of,
+        data::{
+            key::Space,
+            range::{self, IdTail},
+        },
+        txn::reads::window_of,
     };
 
     fn name() -> IndexName {

@@ -9,10 +9,8 @@ use serde_json::{Map, Value};
 
 use super::cell::{CellId, Generation, Outcome};
 use crate::{
-    codec,
-    key::Space,
-    record,
-    transaction::{Result, Transaction},
+    data::{codec, key::Space, record},
+    txn::transaction::{Result, Transaction},
 };
 
 /// The key of a cell's entry.

@@ -5,7 +5,7 @@
 //! position of `x`, so the message names both.
 
 use super::engine::BUNDLE_NAME;
-use crate::lint::tokens::{Token, is_word, tokens};
+use crate::admin::lint::tokens::{Token, is_word, tokens};
 
 /// QuickJS's message.
 pub(super) const NOT_A_FUNCTION: &str = "not a function";

@@ -10,14 +10,19 @@ use flower_api::{
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{CallError, engine::Outcome, integers, names};
 use crate::{
-    cursor::BAD_CURSOR,
+    data::{
+        record,
+        types::{self, Errors},
+    },
     derived::DERIVED_ERROR,
+    error::CallError,
     limits::{Limits, setting},
-    problem, record,
-    types::{self, Errors},
+    problem,
+    txn::cursor::BAD_CURSOR,
 };
+
+use super::{engine::Outcome, integers, names};
 
 /// Characters of a thrown error that are kept.
 const LOG_CHARS: usize = 4_000;

@@ -6,12 +6,16 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use rquickjs::{Ctx, Error, Exception, Function, Object};
 
-use super::{CallError, callee, meter::Meter};
 use crate::{
-    cursor::{BAD_CURSOR, Wanted},
     derived::{Ended, Step},
-    transaction::{DbError, Transaction},
+    error::CallError,
+    txn::{
+        cursor::{BAD_CURSOR, Wanted},
+        transaction::{DbError, Transaction},
+    },
 };
+
+use super::{callee, meter::Meter};
 
 /// Lines that one call may log.
 const MOST_LINES: u32 = 100;

@@ -10,22 +10,26 @@ use flower_api::{
 };
 
 use super::{
-    BundleError, CallError, Cost, Deadline, Evaluated, Limits, Stamp, bundle,
+    BundleError, Cost, Deadline, Evaluated, Limits, Stamp, bundle,
     calls::{self, Failure},
     engine::{Engine, Outcome},
     host::{Running, Slot},
     meter::Meter,
 };
+
 use crate::{
-    cursor::BAD_CURSOR,
+    admin::import::Roots,
+    data::view::{PatchBuilder, View},
     deploy::{self, Build, Deployment, PageTask},
     derived::{Building, PAGE_ROWS},
-    import::Roots,
+    error::CallError,
     limits::setting,
     problem,
-    reads::ReadSet,
-    transaction::{DbError, Transaction},
-    view::{PatchBuilder, View},
+    txn::{
+        cursor::BAD_CURSOR,
+        reads::ReadSet,
+        transaction::{DbError, Transaction},
+    },
 };
 
 /// No bundle is larger; the setting, which may allow less, is the caller's to check.

@@ -3,11 +3,13 @@
 
 use std::cell::{Cell, RefCell};
 
-use super::{CallError, promises::Promises, stack::Stack};
 use crate::{
+    error::CallError,
     limits::{Deadline, Limits, setting},
     problem,
 };
+
+use super::{promises::Promises, stack::Stack};
 
 /// Elementary operations of one unit of gas: QuickJS asks its interrupt handler so often.
 pub(super) const OPERATIONS: u64 = 10_000;

@@ -16,10 +16,13 @@ mod names;
 mod promises;
 mod stack;
 
-use flower_api::{manifest::Manifest, wire::Problem};
+use flower_api::manifest::Manifest;
 
-pub use crate::limits::{Cost, Deadline, Limits, Stamp};
-use crate::{error::ViewError, reads::ReadSet, view::PatchBuilder};
+use crate::{data::view::PatchBuilder, txn::reads::ReadSet};
+pub use crate::{
+    error::CallError,
+    limits::{Cost, Deadline, Limits, Stamp},
+};
 pub use isolate::Isolate;
 
 #[cfg(test)]
@@ -36,22 +39,6 @@ pub struct Evaluated {
     pub cost: Cost,
     /// What it read of the view.
     pub reads: ReadSet,
-}
-
-/// Why a call has no result. Nothing was written.
-#[derive(Debug, Clone, thiserror::Error)]
-pub enum CallError {
-    /// The call is refused: `invalid-args`, `unknown-function`, `budget`, `too-large`,
-    /// `timeout` (the deadline passed; nothing was applied), or `internal` (the function threw).
-    #[error("{0}")]
-    Refused(Problem),
-    /// The function threw a declared fault: code `fault:<name>`. With an idempotency key it
-    /// becomes a receipt.
-    #[error("{0}")]
-    Fault(Problem),
-    /// The state cannot be read.
-    #[error(transparent)]
-    Storage(#[from] ViewError),
 }
 
 /// What is wrong with a bundle, a line each, for people.

@@ -16,9 +16,10 @@ use flower_api::{Revision, wire::Problem};
 use serde_json::Value;
 
 use crate::{
+    data::view::MemoryView,
     deploy::Deployment,
-    js::{CallError, Deadline, Evaluated, Isolate, Limits, Stamp, inspect},
-    view::MemoryView,
+    error::CallError,
+    js::{Deadline, Evaluated, Isolate, Limits, Stamp, inspect},
 };
 
 /// An application with its data.

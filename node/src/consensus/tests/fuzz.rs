@@ -16,8 +16,11 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::super::{
     contact::{Mark, Word},
-    handshake::{self, Hello},
     types::{Membership, Peer, WireMembership, WireVote, decode, encode, entry, stored_membership},
+};
+
+use crate::consensus::transport::{
+    handshake::{self, Hello},
     wire::{
         Append, AppendAnswer, ImageAnswer, ImageStart, Purpose, Request, Response, TransferRefusal,
         read_frame, write_frame,

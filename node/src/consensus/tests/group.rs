@@ -18,15 +18,17 @@ use rand::{SeedableRng, rngs::StdRng};
 
 use crate::{
     consensus::{
-        Consensus, ConsensusSettings, FixedSecrets, ProposeError, Timing, asking,
-        handshake::{Hello, PROTOCOL},
-        recover::question,
-        transfer,
+        Consensus, ConsensusSettings, FixedSecrets, ProposeError, Timing,
+        recovery::{asking, recover::question},
+        snapshot::transfer,
+        transport::{
+            handshake::{Hello, PROTOCOL},
+            wire::{Purpose, Response},
+        },
         types::WireVote,
-        wire::{Purpose, Response},
     },
     env::{Env, Mono, Net, RealNet},
-    node::{Node, NodeSettings},
+    server::lifecycle::{Node, NodeSettings},
 };
 
 /// A node in a directory of its own; restarted over the same one.

@@ -11,8 +11,10 @@ use openraft::{
 
 use crate::{
     consensus::{
-        log::{FlushedLog, LogStore},
-        state::StateStore,
+        storage::{
+            log::{FlushedLog, LogStore},
+            state::StateStore,
+        },
         types::Types,
     },
     env::Env,

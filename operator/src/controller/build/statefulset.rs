@@ -8,7 +8,7 @@ use serde_json::{Map, Value, json};
 use super::{CONTAINER, Kind, Manifest, hash, manifest};
 use crate::{
     amount,
-    controller::{metadata::Common, observed::Observed, validate::ValidatedCluster},
+    controller::{metadata::Common, observe::observed::Observed, validate::ValidatedCluster},
     labels,
     names::CLAIM_TEMPLATE,
 };

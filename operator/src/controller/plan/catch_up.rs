@@ -1,7 +1,7 @@
 //! Snapshot catch-up for lagging followers, and the snapshot bandwidth limit. Pure.
 
 use super::{Facts, space, tasks::Task};
-use crate::{controller::raft_view::RaftView, labels, names::Ordinal};
+use crate::{controller::observe::raft_view::RaftView, labels, names::Ordinal};
 
 /// Minimum time between automatic requests for one pod.
 const COOLDOWN_SECONDS: i64 = 600;

@@ -4,7 +4,7 @@
 use flower_api::{capacity::CompactionResult, report::Footprint};
 
 use super::{Facts, Hold, Verdict, replacement, tasks::Task};
-use crate::{conditions::Reason, controller::raft_view::RaftView, labels, names::Ordinal};
+use crate::{conditions::Reason, controller::observe::raft_view::RaftView, labels, names::Ordinal};
 
 /// Pause after a failed compaction.
 const RETRY_SECONDS: i64 = 6 * 3_600;

@@ -8,7 +8,7 @@ use flower_api::report::{CopiedData, Lifecycle, Report};
 use super::{Facts, Hold, Step, Verdict, rollout};
 use crate::{
     conditions::Reason,
-    controller::{observed::Observed, validate::ValidatedCluster},
+    controller::{observe::observed::Observed, validate::ValidatedCluster},
     crd::status::ForkStatus,
     labels::FORK,
     names::Ordinal,

@@ -8,7 +8,7 @@ use super::{
     tasks::Task,
 };
 use crate::{
-    controller::{observed::ClaimView, raft_view::RaftView},
+    controller::observe::{observed::ClaimView, raft_view::RaftView},
     names::Ordinal,
 };
 

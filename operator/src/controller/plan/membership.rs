@@ -14,7 +14,7 @@ use flower_api::{
 use super::{Facts, Hold, Step, Verdict};
 use crate::{
     conditions::Reason,
-    controller::{observed::NodeView, raft_view::RaftView},
+    controller::observe::{observed::NodeView, raft_view::RaftView},
     names::Ordinal,
 };
 

@@ -6,7 +6,7 @@
 use flower_api::report::Lifecycle;
 
 use super::{Facts, Step, Verdict};
-use crate::{controller::raft_view::RaftView, names::Ordinal};
+use crate::{controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// Saves a recovery that the status does not know yet.
 pub fn note(facts: Facts<'_>, view: &RaftView) -> Verdict {

@@ -4,7 +4,7 @@
 //! and the member is repaired like one whose volume was lost.
 
 use super::{Facts, Hold, Step, Verdict, rollout, scale, space, storage};
-use crate::{conditions::Reason, controller::raft_view::RaftView, names::Ordinal};
+use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// A ready, caught-up voter that responded in this pass and is not due for a restart.
 pub(super) fn healthy(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> bool {

@@ -7,7 +7,7 @@
 use flower_api::ids::MemberId;
 
 use super::{Facts, Hold, Step, Verdict, compaction, expansion, resize, scale};
-use crate::{conditions::Reason, controller::raft_view::RaftView, names::Ordinal};
+use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// With one voter.
 const ONLY_COPY: &str = "no other member has the data; set spec.replicas to 3 to replicate it first, or save it with `flower export`";

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use super::{Facts, Hold, Verdict, expansion, replacement, space, tasks::Task};
 use crate::{
     conditions::Reason,
-    controller::{observed::ClaimView, raft_view::RaftView},
+    controller::observe::{observed::ClaimView, raft_view::RaftView},
     labels,
 };
 

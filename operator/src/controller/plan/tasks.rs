@@ -4,7 +4,7 @@
 use flower_api::ids::MemberId;
 
 use super::{Facts, Plan, Step, catch_up, compaction, expansion, resize, storage};
-use crate::{controller::raft_view::RaftView, names::Ordinal};
+use crate::{controller::observe::raft_view::RaftView, names::Ordinal};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Task {

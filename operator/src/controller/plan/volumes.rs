@@ -4,7 +4,7 @@
 use flower_api::report::{ConfigVersion, Lifecycle};
 
 use super::{Facts, Hold, Step, Verdict, copies, membership, recovery};
-use crate::{conditions::Reason, controller::raft_view::RaftView, names::Ordinal};
+use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// Gives a wanted pod an empty volume when the member on its volume can never take part
 /// again: it is unreadable, was removed, was given up by a recovery, or is on a node that no

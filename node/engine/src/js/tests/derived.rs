@@ -11,7 +11,7 @@ mod windows;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::{key::Space, limits::Cost};
+use crate::{data::key::Space, limits::Cost};
 
 /// Orders with lines, a subtotal that only totals read, and a ranking of totals.
 const ORDERS: &str = "
@@ -60,7 +60,7 @@ impl World {
     /// Stored cells.
     fn cells(&self) -> usize {
         let data = self.view.entries().filter(|(space, key, _)| {
-            *space == Space::Data && !key.ends_with(crate::range::ROW_TAIL)
+            *space == Space::Data && !key.ends_with(crate::data::range::ROW_TAIL)
         });
         data.count() + self.count(Space::Cells)
     }
@@ -131,7 +131,7 @@ fn what_does_not_change_goes_no_further() {
     let cells: Vec<_> = written
         .writes()
         .iter()
-        .filter(|w| w.space != Space::Index && !w.key.ends_with(crate::range::ROW_TAIL))
+        .filter(|w| w.space != Space::Index && !w.key.ends_with(crate::data::range::ROW_TAIL))
         .map(|w| (w.space, w.value.is_some()))
         .collect();
     // The subtotal's cell, which now reads one row more, and the reader record of that row.

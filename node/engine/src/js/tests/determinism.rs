@@ -398,8 +398,8 @@ fn a_call_that_fails_tells_what_it_read() {
     let error = world.fails("f", json!({ "id": id }));
     assert_eq!(error.code, "fault:gone");
     let reads = world.isolate.take_failed_reads().unwrap();
-    let row = crate::record::row_key("pets", &id);
-    assert!(reads.touched_by_key(crate::key::Space::Data, &row));
+    let row = crate::data::record::row_key("pets", &id);
+    assert!(reads.touched_by_key(crate::data::key::Space::Data, &row));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::{
 
 use super::{Running, until};
 use crate::{
-    consensus::{links::CallError, transfer, types::WireVote},
+    consensus::{snapshot::transfer, transport::links::CallError, types::WireVote},
     env::LaneId,
 };
 

@@ -10,10 +10,9 @@ use serde_json::{Value, json};
 
 use super::{super::*, ORDERS};
 use crate::{
+    data::{key::Space, view::View},
     deploy::{self, PageEnd, PageError, PageTask},
     derived::{CellId, Generation},
-    key::Space,
-    view::View,
 };
 
 /// Another price of shipping, one more index, and a derived value that reads it.

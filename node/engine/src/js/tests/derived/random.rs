@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use proptest::{prelude::*, test_runner::TestRunner};
 
 use super::{shapes::SHEET, *};
-use crate::view::PatchBuilder;
+use crate::data::view::PatchBuilder;
 
 const NAMES: [&str; 8] = ["a", "b", "c", "d", "e", "f", "g", "h"];
 
@@ -61,7 +61,7 @@ fn seen(world: &mut World) -> BTreeMap<&'static str, String> {
 fn rows_only(view: &MemoryView) -> MemoryView {
     let mut patch = PatchBuilder::new();
     for (space, key, _) in view.entries() {
-        let row = key.ends_with(crate::range::ROW_TAIL);
+        let row = key.ends_with(crate::data::range::ROW_TAIL);
         let entry = space == Space::Index && key.starts_with(b"_\0sheet");
         if !(entry || space == Space::Data && row) {
             patch.delete(space, key.clone());

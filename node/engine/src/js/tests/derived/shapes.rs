@@ -4,8 +4,8 @@ use flower_api::limits;
 
 use super::*;
 use crate::{
+    data::view::{PatchBuilder, View},
     derived::{Cell, CellId, Generation, cell_target},
-    view::{PatchBuilder, View},
 };
 
 /// A sheet: cells refer to cells by name.

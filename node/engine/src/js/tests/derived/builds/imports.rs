@@ -6,7 +6,7 @@ use super::{
     pages::{SUM, kits, tight_pages},
     *,
 };
-use crate::{
+use crate::admin::{
     export::{Exporter, Source},
     import::{self, Mark, Roots},
 };

@@ -1,0 +1,6 @@
+//! Administrative operations: export, import, explain and lint.
+
+pub mod explain;
+pub mod export;
+pub mod import;
+pub mod lint;

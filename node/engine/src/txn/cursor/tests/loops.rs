@@ -1,0 +1,116 @@
+//! Loops that go on while their transaction writes: each meets what was there when it began.
+
+use super::*;
+use crate::{data::view::PatchBuilder, txn::moments::Moments};
+
+/// What happens between two chunks.
+#[derive(Debug, Clone)]
+enum Move {
+    Write(Op),
+    Begin(Ask),
+    Next(usize, u64),
+    Leave(usize),
+}
+
+fn step() -> impl Strategy<Value = Move> {
+    let write = op().prop_filter("one transaction", |op| !matches!(op, Op::Commit));
+    prop_oneof![
+        4 => write.prop_map(Move::Write),
+        2 => ask().prop_map(Move::Begin),
+        5 => (any::<usize>(), 1..4u64).prop_map(|(at, most)| Move::Next(at, most)),
+        1 => any::<usize>().prop_map(Move::Leave),
+    ]
+}
+
+/// A loop, and the rows that it has still to meet, as they were when it began.
+struct Loop {
+    cursor: usize,
+    ahead: Vec<Value>,
+}
+
+impl Loop {
+    fn begin(twins: &mut Twins, ask: &Ask) -> Self {
+        let range = ask.json(&twins.rows);
+        let wanted = Wanted {
+            table: "rows",
+            index: INDEXES[ask.index].0,
+            range: &range,
+            descending: ask.descending,
+            limit: ask.limit,
+        };
+        let cursor = twins.tx.open(&wanted).unwrap();
+        let ids = ask.naive(&twins.rows);
+        let ahead = ids.iter().map(|id| twins.whole(id)).collect();
+        Self { cursor, ahead }
+    }
+
+    /// Answers whether there was a row.
+    fn next(&mut self, tx: &mut Transaction, most: u64) -> bool {
+        let met = parse(&tx.next(self.cursor, most).unwrap());
+        let expected = self.ahead.len().min(most as usize);
+        assert_eq!(met, self.ahead.drain(..expected).collect::<Vec<_>>());
+        expected > 0
+    }
+}
+
+impl Twins {
+    /// A row as a handler gets it.
+    fn whole(&mut self, id: &str) -> Value {
+        serde_json::from_str(&self.tx.get("rows", id).unwrap().unwrap()).unwrap()
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(600))]
+    #[test]
+    fn a_loop_meets_what_was_there_when_it_began(
+        before in prop::collection::vec(op(), 0..20),
+        steps in prop::collection::vec(step(), 1..60),
+    ) {
+        let mut twins = Twins::new();
+        for op in before {
+            twins.run(op);
+        }
+        let mut loops: Vec<Loop> = Vec::new();
+        for step in steps {
+            match step {
+                Move::Write(op) => twins.run(op),
+                Move::Begin(ask) => loops.push(Loop::begin(&mut twins, &ask)),
+                Move::Next(at, most) if !loops.is_empty() => {
+                    let at = at % loops.len();
+                    loops[at].next(&mut twins.tx, most);
+                }
+                Move::Leave(at) if !loops.is_empty() => {
+                    let left = loops.swap_remove(at % loops.len());
+                    twins.tx.close(left.cursor).unwrap();
+                }
+                Move::Next(..) | Move::Leave(_) => {}
+            }
+        }
+        for mut open in loops {
+            while open.next(&mut twins.tx, 2) {}
+            twins.tx.close(open.cursor).unwrap();
+        }
+        prop_assert_eq!(twins.tx.moments.bytes(), 0);
+    }
+}
+
+/// What is kept for a loop is what that loop can read, and not every version since.
+#[test]
+fn a_row_written_again_and_again_is_kept_once() {
+    let (mut moments, mut patch) = (Moments::default(), PatchBuilder::new());
+    let outer = moments.open();
+    for n in 0..100u8 {
+        let inner = moments.open();
+        moments.keep(Space::Index, b"key", &patch);
+        patch.put(Space::Index, &b"key"[..], vec![n; 1_000]);
+        assert_eq!(moments.get(outer, Space::Index, b"key", &patch), None);
+        moments.close(inner);
+    }
+    assert!(moments.bytes() < 2_000, "{}", moments.bytes());
+    moments.trim();
+    assert_eq!(moments.bytes(), 3, "that there was nothing");
+    assert_eq!(moments.get(outer, Space::Index, b"key", &patch), None);
+    moments.close(outer);
+    assert_eq!(moments.bytes(), 0);
+}

@@ -1,0 +1,344 @@
+//! `flower dev`: one node on this computer alone, its application deployed from a file and
+//! again whenever that changes. It calls the node by the admin API, as anybody would; an
+//! application that is refused leaves the one before running.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+
+use std::{
+    net::{Ipv4Addr, TcpListener},
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
+
+use flower_api::{
+    ClusterId,
+    admin::{AdminApi, AdminError, Bootstrap, Deploy, Deployed, Endpoint},
+    limits::MIB,
+    report::{BuildInfo, Lifecycle, Report},
+};
+
+use super::{
+    admin_client::AdminClient,
+    serve::{Prepared, Signals, abort_on_panic, environment, parts, runtime},
+};
+
+use crate::{
+    cli::{DevArgs, bundle, deploy},
+    config::{BadSettings, Config, Given, Ports, unknown_variables},
+    host::{
+        Host,
+        cgroup::{Cgroup, memory_limit},
+    },
+    server::{logging, run::Running},
+};
+
+mod say;
+mod watch;
+
+use say::Say;
+
+/// A laptop has other things to do with its memory.
+const MEMORY_BYTES: u64 = 512 * MIB;
+/// What the application writes, and what it throws, is what a developer looks for.
+const FILTER: &str = "error,openraft=off,app=info";
+/// Pages that are being made beside the application come from another port.
+const ORIGINS: &str = "http://localhost:*,http://127.0.0.1:*,http://[::1]:*";
+/// A directory of tokens is for the commands that call a cluster; this node has none.
+const NOT_HERE: &str = "FLOWER_AUTH_DIR";
+/// How long the node may take to lead itself.
+const START: Duration = Duration::from_secs(30);
+
+/// Runs until Ctrl-C.
+pub fn run(args: DevArgs, json: bool) -> ExitCode {
+    let say = Say::new(json);
+    let ended = prepare(&args).and_then(|(prepared, data)| {
+        abort_on_panic();
+        let kept = args.data.is_some();
+        let ended = runtime()?.block_on(session(&args, prepared, kept, &say));
+        drop(data);
+        ended
+    });
+    match ended {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            say.failed(&why);
+            ExitCode::from(crate::cli::exit::FAILED)
+        }
+    }
+}
+
+/// The settings of the one node, and the temporary folder that must outlive it.
+fn prepare(args: &DevArgs) -> Result<(Prepared, Option<tempfile::TempDir>), String> {
+    bundle::read(&args.app)?;
+    let (folder, data) = match &args.data {
+        Some(folder) => (None, folder.clone()),
+        None => {
+            let made = tempfile::Builder::new().prefix("flower-dev-").tempdir();
+            let made =
+                made.map_err(|e| format!("cannot create a temporary data directory: {e}"))?;
+            let path = made.path().to_owned();
+            (Some(made), path)
+        }
+    };
+    let config = settings(&data, args.port, environment(), &Host::default())?;
+    logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
+    Ok((Prepared::new(config, Host::default())?, folder))
+}
+
+/// What makes it the one node of this computer is fixed; the environment may set the rest.
+fn settings(
+    data: &Path,
+    port: u16,
+    mut environment: Vec<(String, String)>,
+    host: &Host,
+) -> Result<Config, String> {
+    let wrong = unknown_variables(&environment);
+    if !wrong.is_empty() {
+        return Err(BadSettings(wrong).to_string());
+    }
+    environment.retain(|(name, _)| name != NOT_HERE);
+    let cgroup = Cgroup::find(host);
+    let limit = memory_limit(host, cgroup.as_ref()).map_or(MEMORY_BYTES, |(limit, _)| limit);
+    let above = |by: u16| {
+        let port = port
+            .checked_add(by)
+            .ok_or("--port must be at most 65533, because the next two ports are also used")?;
+        Ok::<_, String>(port.to_string())
+    };
+    let (peer, admin) = (above(1)?, above(2)?);
+    let fixed = Given::of([
+        ("data", data.display().to_string()),
+        ("name", "dev".to_owned()),
+        ("advertise", format!("127.0.0.1:{peer}")),
+        ("listen", "127.0.0.1".to_owned()),
+        ("client-port", port.to_string()),
+        ("peer-port", peer),
+        ("admin-port", admin),
+    ]);
+    let given = fixed.or_environment(&environment).or([
+        ("memory-limit-bytes", limit.min(MEMORY_BYTES).to_string()),
+        ("log-format", "text".to_owned()),
+        ("log", FILTER.to_owned()),
+        ("cors-origins", ORIGINS.to_owned()),
+        ("error-details", "on".to_owned()),
+        ("stop-grace-ms", "0".to_owned()),
+    ]);
+    let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
+    Ok(Config {
+        dev: true,
+        ..config
+    })
+}
+
+/// A port that is taken is told with the flag that chooses others; the node would name settings
+/// that this command does not take.
+fn look_for_ports(ports: Ports) -> Result<(), String> {
+    for port in [ports.client, ports.peer, ports.admin] {
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|e| {
+            format!(
+                "cannot listen on port {port}: {e}; flower dev uses port {} and the next two. \
+                 Choose another with --port",
+                ports.client
+            )
+        })?;
+    }
+    Ok(())
+}
+
+/// From the node's start to its end.
+async fn session(args: &DevArgs, prepared: Prepared, kept: bool, say: &Say) -> Result<(), String> {
+    let ports = prepared.config.ports;
+    look_for_ports(ports)?;
+    let data = prepared.config.data.clone();
+    let limits = prepared.config.limits;
+    let mut signals = Signals::new().map_err(|e| e.to_string())?;
+    // A person who starts it twice wants to know at once.
+    let mut parts = parts(prepared, Duration::ZERO)
+        .await
+        .map_err(|e| e.to_string())?;
+    parts.node.consensus.standalone = true;
+    let tasks = parts.env.tasks.clone();
+    let running = Running::start(parts).await.map_err(|e| e.to_string())?;
+    let admin = Endpoint(format!("http://127.0.0.1:{}", ports.admin));
+    let dev = Dev {
+        app: args.app.clone(),
+        client: AdminClient::new(None),
+        admin,
+        peer: format!("127.0.0.1:{}", ports.peer),
+        limits,
+    };
+    let url = format!("http://127.0.0.1:{}", ports.client);
+    let worked = tokio::select! {
+        worked = dev.work(&url, kept.then_some(&data), say) => worked,
+        _ = signals.next() => Ok(()),
+        fatal = tasks.fatal() => Err(fatal.to_string()),
+    };
+    say.stopping();
+    let stopped = running.stop().await.map_err(|e| e.to_string());
+    worked.and(stopped)
+}
+
+/// Why an application does not run.
+enum Refusal {
+    Call(AdminError),
+    Build(String),
+}
+
+struct Dev {
+    app: PathBuf,
+    client: AdminClient,
+    admin: Endpoint,
+    peer: String,
+    limits: crate::config::CallLimits,
+}
+
+impl Dev {
+    async fn work(&self, url: &str, data: Option<&PathBuf>, say: &Say) -> Result<(), String> {
+        self.lead().await?;
+        let mut changes = watch::Changes::of(&self.app)?;
+        say.started(&self.app, url, data);
+        let mut hinted = false;
+        loop {
+            match bundle::read(&self.app) {
+                Ok(source) => hinted |= self.deploy(source, url, !hinted, say).await,
+                // Between two writes of an editor the file may be gone.
+                Err(why) => say.failed(&why),
+            }
+            changes.next().await?;
+        }
+    }
+
+    /// Deploys; true when it was accepted.
+    async fn deploy(&self, source: String, url: &str, hint: bool, say: &Say) -> bool {
+        let call = Deploy {
+            fence: bundle::by_hand(),
+            source: source.clone(),
+            managed_by: None,
+        };
+        match self.active(&call, say).await {
+            Ok(deployed) => {
+                say.deployed(&self.app, &deployed);
+                let limits = self.limits;
+                let look = move || bundle::looked_into(&source, &limits);
+                let looked = tokio::task::spawn_blocking(look).await;
+                if let Some((manifest, found)) = looked.ok().flatten() {
+                    say.found(&self.app, &bundle::errors(&found), &found.advice);
+                    if hint {
+                        say.hints(url, &manifest);
+                    }
+                }
+                true
+            }
+            Err(Refusal::Call(refused)) => {
+                let before = self.client.deployment(&self.admin).await;
+                say.refused(&self.app, &refused, !matches!(before, Ok(None)));
+                false
+            }
+            Err(Refusal::Build(why)) => {
+                say.failed(&format!("{}: {why}", self.app.display()));
+                false
+            }
+        }
+    }
+
+    /// Deploys, and waits until that is active.
+    async fn active(&self, call: &Deploy, say: &Say) -> Result<Deployed, Refusal> {
+        let error = match self.client.deploy(&self.admin, call).await {
+            Ok(deployed) => return Ok(deployed),
+            Err(error) => error,
+        };
+        let Some(deployed) = deploy::begun(&error) else {
+            return Err(Refusal::Call(error));
+        };
+        let tell = |build: &BuildInfo| say.building(&self.app, build);
+        let ended = deploy::built(&self.client, &self.admin, &deployed.hash, tell).await;
+        ended.map_err(Refusal::Call)?.map_err(Refusal::Build)?;
+        Ok(deployed)
+    }
+
+    /// Makes the node the one member of its group, unless it is already, and waits until it leads.
+    async fn lead(&self) -> Result<(), String> {
+        let told = |e: AdminError| e.to_string();
+        let report = self.client.report(&self.admin).await.map_err(told)?;
+        match (report.identity.lifecycle, report.identity.member) {
+            (Lifecycle::Uninitialized, Some(member)) => {
+                let call = Bootstrap {
+                    fence: bundle::by_hand(),
+                    cluster: ClusterId(uuid::Uuid::now_v7().to_string()),
+                    group: report.identity.group,
+                    member,
+                    address: self.peer.clone(),
+                    size: 1,
+                };
+                self.client
+                    .bootstrap(&self.admin, &call)
+                    .await
+                    .map_err(told)?;
+            }
+            (Lifecycle::Broken, _) => {
+                let why = report.identity.broken.unwrap_or_default();
+                return Err(format!("cannot use the --data directory: {why}"));
+            }
+            _ => {}
+        }
+        let ready = async {
+            while !self
+                .client
+                .report(&self.admin)
+                .await
+                .is_ok_and(|report| leads(&report))
+            {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let in_time = tokio::time::timeout(START, ready).await;
+        in_time.map_err(|_| {
+            format!(
+                "the node did not become the leader of its group within {} s",
+                START.as_secs()
+            )
+        })
+    }
+}
+
+fn leads(report: &Report) -> bool {
+    report.ready && report.formed && report.leader == report.identity.member
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(variables: &[(&str, &str)]) -> Result<Config, String> {
+        let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let environment = variables.iter().map(pair).collect();
+        settings(Path::new("/data"), 7800, environment, &Host::default())
+    }
+
+    #[test]
+    fn the_environment_sets_what_does_not_make_it_the_node_of_this_computer() {
+        let plain = with(&[]).unwrap();
+        assert!(plain.cors.allows("http://localhost:5173"));
+        assert!(!plain.cors.allows("https://app.example"));
+        assert_eq!(plain.log_filter, FILTER);
+        let set = with(&[
+            ("FLOWER_CORS_ORIGINS", "https://app.example"),
+            ("FLOWER_LIMIT_ROWS_READ", "7"),
+            ("FLOWER_LOG", "info"),
+            ("FLOWER_CLIENT_PORT", "1"),
+            ("FLOWER_LISTEN", "0.0.0.0"),
+            ("FLOWER_AUTH_DIR", "/auth"),
+            ("FLOWER_URL", "http://127.0.0.1:7800"),
+        ])
+        .unwrap();
+        assert!(set.cors.allows("https://app.example"));
+        assert_eq!((set.limits.rows_read, &set.log_filter[..]), (7, "info"));
+        assert_eq!((set.ports.client, set.ports.admin), (7800, 7802));
+        assert!(set.listen.is_loopback() && set.auth_dir.is_none());
+        let wrong = with(&[("FLOWER_CORS_ORIGIN", "*")]).unwrap_err();
+        assert!(
+            wrong.contains("did you mean FLOWER_CORS_ORIGINS?"),
+            "{wrong}"
+        );
+    }
+}

@@ -1,0 +1,79 @@
+//! Asks another member how far it is, over a connection of its own, for a recovery. Whoever takes
+//! the connection is there, whatever it answers: only those that are gone may be given up.
+
+use std::{io, sync::Arc};
+
+use rand::rngs::StdRng;
+
+use crate::{
+    consensus::{
+        transport::{
+            handshake::{self, HandshakeError, Hello, Refusal},
+            links::{CONNECT_LIMIT, Stream},
+            wire::{Request, Response, SMALL_FRAME, read_frame, write_frame},
+        },
+        types::{decode, encode},
+    },
+    env::Env,
+};
+
+/// The answer of the member that `hello` addresses; `Failed` of one that is there and gives none.
+///
+/// # Errors
+/// Why the member is gone: nothing takes a connection, or what does holds other data.
+pub(crate) async fn ask(
+    env: &Env,
+    address: &str,
+    hello: Hello,
+    tokens: &[Arc<str>],
+    mut rng: StdRng,
+    question: &Request,
+) -> Result<Response, String> {
+    let mut stream = match env.within(CONNECT_LIMIT, env.net.dial(address)).await {
+        Some(Ok(stream)) => stream,
+        Some(Err(error)) => return Err(error.to_string()),
+        None => return Err(format!("no connection within {CONNECT_LIMIT:?}")),
+    };
+    let exchange = exchange(&mut stream, hello, tokens, &mut rng, question);
+    match env.within(CONNECT_LIMIT, exchange).await {
+        Some(Ok(response)) => Ok(response),
+        Some(Err(HandshakeError::Refused(refusal))) if is_gone(&refusal) => {
+            Err(refusal.to_string())
+        }
+        Some(Err(error)) => Ok(Response::Failed(error.to_string())),
+        None => Ok(Response::Failed(format!(
+            "it accepted the connection but did not respond within {CONNECT_LIMIT:?}"
+        ))),
+    }
+}
+
+/// Whether the data that was asked for is not there any more, or takes no part any more.
+fn is_gone(refusal: &Refusal) -> bool {
+    match refusal {
+        Refusal::Member(_)
+        | Refusal::Cluster(_)
+        | Refusal::Group(_)
+        | Refusal::Outlived(_)
+        | Refusal::OtherLife(None) => true,
+        // Of another version, with another token, or the group already since another recovery: it
+        // may acknowledge writes at this moment.
+        Refusal::Protocol { .. }
+        | Refusal::Secret
+        | Refusal::State(_)
+        | Refusal::OtherLife(Some(_)) => false,
+    }
+}
+
+async fn exchange(
+    stream: &mut Stream,
+    hello: Hello,
+    tokens: &[Arc<str>],
+    rng: &mut StdRng,
+    question: &Request,
+) -> Result<Response, HandshakeError> {
+    handshake::dial(stream, hello, tokens, rng).await?;
+    write_frame(stream, 0, &encode(question)).await?;
+    let answer = read_frame(stream, SMALL_FRAME).await?;
+    let (_, body) = answer.ok_or_else(|| io::Error::from(io::ErrorKind::UnexpectedEof))?;
+    Ok(decode(&body)?)
+}

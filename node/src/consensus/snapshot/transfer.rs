@@ -1,0 +1,310 @@
+//! Images on the wire: streamed from a view with bounded memory, at most one at a time on the
+//! sending side, acknowledged frame by frame. Every frame has an idle limit, the whole has
+//! none but the log that is kept for it, see `upkeep`, and the room that the held view takes, see
+//! `space`. The receiving side writes beside its state and installs at the end.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
+
+use bytes::Bytes;
+use flower_api::{
+    MemberId,
+    capacity::{SNAPSHOT_BANDWIDTH, SNAPSHOT_BANDWIDTH_BYTES},
+    report::ImageProgress,
+};
+use flower_store::{ImageReader, StateView};
+use parking_lot::Mutex;
+use tokio::{
+    io::{ReadHalf, WriteHalf},
+    sync::{Notify, Semaphore, mpsc},
+};
+
+use crate::{
+    consensus::{
+        storage::space::Space,
+        transport::{
+            links::{CallError, Links, Stream, lost},
+            wire::{ImageAnswer, ImageStart, SMALL_FRAME, read_frame, write_frame},
+        },
+        types::{WireVote, decode, encode},
+    },
+    env::{Env, LaneId, Mono},
+};
+
+/// A frame that takes longer to be taken ends the transfer.
+pub(crate) const FRAME_LIMIT: Duration = Duration::from_secs(15);
+/// Frames sent ahead of their acknowledgement.
+const WINDOW: usize = 4;
+/// How far a transfer may run ahead of its bandwidth limit; avoids sleeps below timer resolution.
+const BURST: Duration = Duration::from_millis(20);
+
+/// Images that this node sends.
+pub(crate) struct Outgoing {
+    one: Semaphore,
+    current: Mutex<Option<(MemberId, ImageProgress)>>,
+    /// Who was last given one, and its size.
+    delivered: Mutex<Option<(MemberId, u64)>>,
+    given_up: Notify,
+    sent: AtomicU64,
+    /// First index of the log that is kept for others.
+    kept_from: AtomicU64,
+    space: Space,
+    /// Bytes per second.
+    bandwidth: AtomicU64,
+    /// Start of the current transfer.
+    begun: Mutex<Mono>,
+}
+
+impl Outgoing {
+    pub(crate) fn new(space: &Space) -> Self {
+        Self {
+            space: space.clone(),
+            bandwidth: AtomicU64::new(SNAPSHOT_BANDWIDTH_BYTES),
+            begun: Mutex::default(),
+            one: Semaphore::new(1),
+            current: Mutex::new(None),
+            delivered: Mutex::new(None),
+            given_up: Notify::new(),
+            sent: AtomicU64::new(0),
+            kept_from: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn bandwidth(&self) -> u64 {
+        self.bandwidth.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_bandwidth(&self, bytes_per_second: u64) {
+        // Any slower, and the receiver would time out between frames.
+        let bytes = bytes_per_second.max(*SNAPSHOT_BANDWIDTH.start());
+        self.bandwidth.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Time left for the current transfer at its average rate so far.
+    pub(crate) fn seconds_left(&self, now: Mono) -> Option<u64> {
+        let (_, progress) = self
+            .current()
+            .filter(|(_, progress)| progress.sent_bytes > 0)?;
+        let elapsed = now - *self.begun.lock();
+        let rate =
+            (progress.sent_bytes as f64 / elapsed.as_secs_f64()).min(self.bandwidth() as f64);
+        let left = progress.total_bytes.saturating_sub(progress.sent_bytes);
+        Some((left as f64 / rate).ceil() as u64)
+    }
+
+    /// The snapshot that is being sent.
+    pub(crate) fn current(&self) -> Option<(MemberId, ImageProgress)> {
+        *self.current.lock()
+    }
+
+    /// Who was last given an image, and its size: that member has yet to catch up with what was
+    /// written meanwhile.
+    pub(crate) fn delivered(&self) -> Option<(MemberId, u64)> {
+        *self.delivered.lock()
+    }
+
+    /// Ends the image on its way, if there is one; the consensus library begins anew.
+    pub(crate) fn give_up(&self) {
+        self.given_up.notify_waiters();
+    }
+
+    /// The log up to `upto` is kept for nobody any more. The consensus library purges nothing that it
+    /// still sends to somebody, who may take less than is written: such a member is given an image.
+    pub(crate) fn give_up_log(&self, upto: u64) {
+        self.kept_from.fetch_max(upto + 1, Ordering::Relaxed);
+    }
+
+    /// Whether entries from an index on are still sent.
+    pub(crate) fn keeps(&self, index: u64) -> bool {
+        index >= self.kept_from.load(Ordering::Relaxed)
+    }
+
+    /// Images delivered since the start.
+    pub(crate) fn sent(&self) -> u64 {
+        self.sent.load(Ordering::Relaxed)
+    }
+}
+
+/// Ends the progress report whichever way a transfer ends.
+struct InProgress<'a>(&'a Outgoing);
+
+impl Drop for InProgress<'_> {
+    fn drop(&mut self) {
+        *self.0.current.lock() = None;
+    }
+}
+
+/// Sends `view` to a member; resolves when it is installed there, with that member's vote.
+pub(crate) async fn send(
+    links: &Arc<Links>,
+    outgoing: &Outgoing,
+    member: MemberId,
+    address: &str,
+    vote: WireVote,
+    view: Arc<StateView>,
+) -> Result<WireVote, CallError> {
+    // A second one does not wait here: it would hold its view, and that its pages, meanwhile.
+    let _one = outgoing
+        .one
+        .try_acquire()
+        .map_err(|_| links.unreachable(member, address, "another snapshot is being sent"))?;
+    if let Some(why) = outgoing.space.refuses_to_send() {
+        if links.may_tell_of(member) {
+            tracing::warn!(to = %member, why, "cannot send a snapshot");
+        }
+        return Err(links.unreachable(member, address, why));
+    }
+    let hold = outgoing.space.hold();
+    let begun = links.env().clock.mono();
+    *outgoing.begun.lock() = begun;
+    let total_bytes = view.totals().stored_bytes();
+    *outgoing.current.lock() = Some((
+        member,
+        ImageProgress {
+            sent_bytes: 0,
+            total_bytes,
+        },
+    ));
+    let _in_progress = InProgress(outgoing);
+    let stream = links
+        .connect(
+            member,
+            address,
+            crate::consensus::transport::wire::Purpose::Image,
+        )
+        .await?;
+    links.forget_acknowledged(member);
+    tracing::info!(to = %member, address, total_bytes, "sending a snapshot");
+    let (mut read, mut write) = tokio::io::split(stream);
+    let start = encode(&ImageStart { vote, total_bytes });
+    let frames = read_image(links.env(), view);
+    let taken = Semaphore::new(WINDOW);
+    let env = links.env();
+    let writing = write_image(env, &mut write, start, frames, &taken, outgoing);
+    let done = tokio::select! {
+        // Answers first: a refusal explains why writing failed.
+        biased;
+        answer = read_answers(env, &mut read, &taken) => answer,
+        failed = writing => Err(failed),
+        () = outgoing.given_up.notified() => {
+            Err("cancelled because the log retained for the transfer grew too large".into())
+        }
+        why = hold.ended() => Err(why),
+    };
+    match done {
+        Ok(vote) => {
+            outgoing.sent.fetch_add(1, Ordering::Relaxed);
+            *outgoing.delivered.lock() = Some((member, total_bytes));
+            env.probe.image_sent(total_bytes, env.clock.mono() - begun);
+            tracing::info!(to = %member, "snapshot installed");
+            Ok(vote)
+        }
+        Err(why) => Err(lost(member, address, why)),
+    }
+}
+
+/// Writes the frames within the bandwidth limit. Returns only on failure, with the cause.
+async fn write_image(
+    env: &Env,
+    write: &mut WriteHalf<Stream>,
+    start: Bytes,
+    mut frames: mpsc::Receiver<Result<Bytes, String>>,
+    taken: &Semaphore,
+    outgoing: &Outgoing,
+) -> String {
+    let mut number = 0;
+    let mut due = env.clock.mono();
+    let mut next = Some(Ok(start));
+    while let Some(frame) = next {
+        let frame = match frame {
+            Ok(frame) => frame,
+            Err(why) => return why,
+        };
+        // The answers' side gives up when acknowledgements stay away.
+        match taken.acquire().await {
+            Ok(permit) => permit.forget(),
+            Err(_) => return "the node is stopping".into(),
+        }
+        match env
+            .within(FRAME_LIMIT, write_frame(write, number, &frame))
+            .await
+        {
+            Some(Ok(())) => {}
+            Some(Err(error)) => return error.to_string(),
+            None => return format!("the peer did not accept a frame within {FRAME_LIMIT:?}"),
+        }
+        if let Some((_, progress)) = &mut *outgoing.current.lock() {
+            progress.sent_bytes += frame.len() as u64;
+        }
+        let now = env.clock.mono();
+        let cost = frame.len() as f64 / outgoing.bandwidth() as f64;
+        due = due.max(now) + Duration::from_secs_f64(cost);
+        if due - now > BURST {
+            env.sleep(due - now - BURST).await;
+        }
+        number += 1;
+        next = frames.recv().await;
+    }
+    std::future::pending().await
+}
+
+/// Reads acknowledgements until the end: the receiver's vote, or why there is none.
+async fn read_answers(
+    env: &Env,
+    read: &mut ReadHalf<Stream>,
+    taken: &Semaphore,
+) -> Result<WireVote, String> {
+    loop {
+        let answer = match env.within(FRAME_LIMIT, read_frame(read, SMALL_FRAME)).await {
+            Some(Ok(Some((_, body)))) => decode(&body).map_err(|e| e.to_string())?,
+            Some(Ok(None)) => return Err("the connection closed".into()),
+            Some(Err(error)) => return Err(error.to_string()),
+            None => return Err(format!("no response within {FRAME_LIMIT:?}")),
+        };
+        match answer {
+            ImageAnswer::Taken => taken.add_permits(1),
+            ImageAnswer::Working => {}
+            ImageAnswer::Done(vote) => return Ok(vote),
+            ImageAnswer::Failed(why) => return Err(why),
+        }
+    }
+}
+
+/// Frames of an image, read on the image lane a few at a time: a job for each, so that the
+/// lane is never held by a slow receiver.
+fn read_image(env: &Env, view: Arc<StateView>) -> mpsc::Receiver<Result<Bytes, String>> {
+    let (send, frames) = mpsc::channel(1);
+    let task_env = env.clone();
+    env.tasks.spawn_brief("image reader", async move {
+        let mut reader = ImageReader::new(view);
+        loop {
+            let read = task_env
+                .run_on(LaneId::Image, move || {
+                    let frame = reader.next();
+                    (reader, frame)
+                })
+                .await;
+            let frame = match read {
+                Ok((back, Some(frame))) => {
+                    reader = back;
+                    frame.map_err(|e| e.to_string())
+                }
+                Ok((_, None)) => return,
+                Err(gone) => {
+                    let _ = send.send(Err(gone.to_string())).await;
+                    return;
+                }
+            };
+            let failed = frame.is_err();
+            if send.send(frame).await.is_err() || failed {
+                return;
+            }
+        }
+    });
+    frames
+}

@@ -1,0 +1,8 @@
+//! The Raft log and state machine, and their maintenance.
+
+pub(super) mod hang;
+pub(super) mod log;
+pub mod recent;
+pub(super) mod space;
+pub(super) mod state;
+pub(super) mod upkeep;

@@ -1,0 +1,372 @@
+//! When the state is made durable and the log given up: a checkpoint after so many applied
+//! bytes or so long after the first one; a snapshot (metadata only) and a purge behind it
+//! after so many bytes of log. What follows an image on its way is kept for its receiver, until
+//! the log is so large that the image is given up.
+//! The decisions are pure functions; two tasks carry them out.
+
+use std::{sync::Arc, time::Duration};
+
+use flower_api::report::Disk;
+use flower_store::sabotage::{Break, is_broken};
+use openraft::{RaftMetrics, async_runtime::watch::WatchReceiver};
+
+use crate::{
+    consensus::{
+        Raft, report::contact, settings::ConsensusSettings, snapshot::transfer::Outgoing,
+        types::Types,
+    },
+    env::{Env, Fatal},
+};
+
+use super::{log::FlushedLog, space::Space, state::StateStore};
+
+/// How often the log's size is looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// A snapshot that takes longer is asked for again.
+const SNAPSHOT_LIMIT: Duration = Duration::from_secs(30);
+/// Entries always kept behind the snapshot, for followers that are a little behind.
+const KEEP_ENTRIES: u64 = 16;
+/// Of the log's bytes, this part is kept likewise.
+const KEEP_PART: u64 = 4;
+/// A follower that answered this recently is waited for, within bounds.
+pub(crate) const RECENT: Duration = Duration::from_secs(5);
+/// … until the log is this many times larger than it should be.
+const PATIENCE: u64 = 4;
+/// An image, and then its receiver, are waited for until the log is this many times larger …
+const IMAGE_PATIENCE: u64 = 16;
+/// Log is given up in no more than about so many parts.
+const PARTS: u64 = 16;
+
+/// Starts the two tasks.
+pub(crate) fn start(
+    env: &Env,
+    raft: &Raft,
+    state: &StateStore,
+    log: &FlushedLog,
+    outgoing: &Arc<Outgoing>,
+    space: &Space,
+    settings: &ConsensusSettings,
+) {
+    let checkpoints = checkpoints(env.clone(), state.clone(), settings.clone());
+    env.tasks.spawn("checkpoints", checkpoints);
+    let purge = Purge {
+        env: env.clone(),
+        raft: raft.clone(),
+        state: state.clone(),
+        log: log.clone(),
+        outgoing: outgoing.clone(),
+        space: space.clone(),
+        after_bytes: settings.snapshot_after_log_bytes,
+    };
+    env.tasks.spawn("purge", purge.run());
+}
+
+async fn checkpoints(
+    env: Env,
+    state: StateStore,
+    settings: ConsensusSettings,
+) -> Result<(), Fatal> {
+    loop {
+        tokio::select! {
+            () = state.dirtied() => {}
+            () = env.tasks.stopping() => return Ok(()),
+        }
+        if !state.is_dirty() {
+            continue;
+        }
+        let due = env.clock.mono() + settings.checkpoint_every;
+        while state.dirty_bytes() < settings.checkpoint_bytes && env.clock.mono() < due {
+            tokio::select! {
+                () = state.dirtied() => {}
+                () = env.clock.sleep_until(due) => {}
+                () = env.tasks.stopping() => return Ok(()),
+            }
+        }
+        if let Err(error) = state.checkpoint().await
+            && !env.tasks.is_stopping()
+        {
+            return Err(Fatal::new(format!("a checkpoint failed: {error}")));
+        }
+    }
+}
+
+struct Purge {
+    env: Env,
+    raft: Raft,
+    state: StateStore,
+    log: FlushedLog,
+    outgoing: Arc<Outgoing>,
+    space: Space,
+    after_bytes: u64,
+}
+
+impl Purge {
+    async fn run(self) -> Result<(), Fatal> {
+        loop {
+            tokio::select! {
+                () = self.env.sleep(LOOK_EVERY) => {}
+                () = self.env.tasks.stopping() => return Ok(()),
+            }
+            let bytes = self.log.reader().stats().log_bytes;
+            if bytes < self.after_bytes || self.waits_for_image(bytes) {
+                continue;
+            }
+            tokio::select! {
+                () = self.once() => {}
+                () = self.env.tasks.stopping() => return Ok(()),
+            }
+        }
+    }
+
+    /// Whether an image is on its way whose receiver will need this log.
+    fn waits_for_image(&self, log_bytes: u64) -> bool {
+        let image = self.outgoing.current();
+        image.is_some_and(|(_, image)| {
+            log_bytes < image_patience(self.after_bytes, image.total_bytes, &self.space.disk())
+        })
+    }
+
+    /// Ends an image that is not waited for any more: what its receiver will need next goes.
+    fn give_up_image(&self, log_bytes: u64) {
+        if let Some((member, image)) = self.outgoing.current() {
+            tracing::warn!(
+                to = %member,
+                image_bytes = image.total_bytes,
+                sent_bytes = image.sent_bytes,
+                log_bytes,
+                "restarting a snapshot transfer because the log retained for it takes too \
+                 much of the volume [setting: FLOWER_SNAPSHOT_AFTER_LOG_BYTES]"
+            );
+            self.outgoing.give_up();
+        }
+    }
+
+    /// The log's size up to which recent followers are waited for. `eager` is up to where it
+    /// would be given up without that.
+    fn patience(&self, metrics: &RaftMetrics<Types>, eager: u64) -> u64 {
+        let usual = self.after_bytes.saturating_mul(PATIENCE);
+        let Some((member, image_bytes)) = self.outgoing.delivered() else {
+            return usual;
+        };
+        // Else the image was in vain whenever much was written meanwhile.
+        let catches_up =
+            recent(metrics).any(|(id, matched)| id == member.0 && matched < Some(eager));
+        match catches_up {
+            true => usual.max(image_patience(
+                self.after_bytes,
+                image_bytes,
+                &self.space.disk(),
+            )),
+            false => usual,
+        }
+    }
+
+    fn metrics(&self) -> RaftMetrics<Types> {
+        self.raft.metrics().borrow_watched().clone()
+    }
+
+    async fn once(&self) {
+        if !set_compaction_point(&self.env, &self.raft, &self.state).await {
+            return;
+        }
+        let bounds = self.log.reader().bounds();
+        let log = Log {
+            purged: bounds.purged.map(|p| p.index),
+            last: bounds.last.map(|p| p.index),
+            bytes: self.log.reader().stats().log_bytes,
+        };
+        let metrics = self.metrics();
+        let durable = self.state.checkpoint_position().map(|p| p.index);
+        let announced = metrics.snapshot.map(|id| id.index);
+        let announced = match is_broken(Break::PurgePastCheckpoint) {
+            false => announced.min(durable),
+            true => announced,
+        };
+        if self.waits_for_image(log.bytes) {
+            return;
+        }
+        let Some(eager) = purge_upto(log, announced, None, 0) else {
+            return;
+        };
+        self.give_up_image(log.bytes);
+        let matched = recent(&metrics).map(|(_, matched)| matched).min();
+        let patience = self.patience(&metrics, eager);
+        if let Some(upto) = purge_upto(log, announced, matched, patience) {
+            tracing::info!(upto, log_bytes = log.bytes, "purging the log");
+            for part in parts(log, upto, self.after_bytes) {
+                self.outgoing.give_up_log(part);
+                let _ = self.raft.trigger().purge_log(part).await;
+                if part < upto {
+                    self.env.sleep(LOOK_EVERY).await;
+                }
+            }
+        }
+    }
+}
+
+/// Checkpoints the state and tells openraft that the applied log may be purged; false on failure.
+pub(crate) async fn set_compaction_point(env: &Env, raft: &Raft, state: &StateStore) -> bool {
+    let Some(applied) = state.view().applied() else {
+        return false;
+    };
+    if raft.trigger().snapshot().await.is_err() {
+        return false;
+    }
+    let mut progress = raft.metrics();
+    let announced = async {
+        loop {
+            let snapshot = progress.borrow_watched().snapshot.map(|id| id.index);
+            if snapshot >= Some(applied.index) || progress.changed().await.is_err() {
+                return;
+            }
+        }
+    };
+    let done = env.within(SNAPSHOT_LIMIT, announced).await.is_some();
+    if !done {
+        tracing::warn!("setting the log compaction point timed out; will retry");
+    }
+    done
+}
+
+/// The members that answered recently, and up to where each is known to have the log.
+fn recent(metrics: &RaftMetrics<Types>) -> impl Iterator<Item = (u64, Option<u64>)> {
+    let others = metrics.replication.iter().flatten();
+    others
+        .filter(|(id, _)| {
+            **id != metrics.id && contact(metrics, **id).is_some_and(|age| age < RECENT)
+        })
+        .map(|(id, matched)| (*id, matched.as_ref().map(|id| id.index)))
+}
+
+/// The log's size up to which an image is waited for: … or as large as the image, from where on
+/// a new one is no more work, but never more than half of the room that there was.
+fn image_patience(after_bytes: u64, image_bytes: u64, disk: &Disk) -> u64 {
+    let known = disk.capacity_bytes > 0;
+    let room = disk.free_bytes.saturating_sub(disk.reserve_bytes);
+    if known && room == 0 {
+        return 0;
+    }
+    let usual = after_bytes.saturating_mul(IMAGE_PATIENCE);
+    usual.max(image_bytes.min(room))
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Log {
+    purged: Option<u64>,
+    last: Option<u64>,
+    bytes: u64,
+}
+
+/// Up to where the log is given up; `None` when there is nothing to give up now. `announced`
+/// is what snapshot and checkpoint both cover; `matched` the slowest recent follower's end, which
+/// is heeded while the log is smaller than `patience`.
+fn purge_upto(
+    log: Log,
+    announced: Option<u64>,
+    matched: Option<Option<u64>>,
+    patience: u64,
+) -> Option<u64> {
+    let last = log.last?;
+    let first = log.purged.map_or(0, |purged| purged + 1);
+    let entries = (last + 1).saturating_sub(first);
+    let keep = (entries / KEEP_PART).max(KEEP_ENTRIES);
+    let mut upto = announced?.min(last.checked_sub(keep)?);
+    if let Some(matched) = matched
+        && log.bytes < patience
+    {
+        upto = upto.min(matched?);
+    }
+    (upto >= first).then_some(upto)
+}
+
+/// Where to stop on the way to `upto`, about every `after_bytes`: the log's next flush removes what
+/// was given up, and writes wait for that flush. There are few stops however long the log is, or
+/// it would grow faster than it is given up.
+fn parts(log: Log, upto: u64, after_bytes: u64) -> impl Iterator<Item = u64> {
+    let first = log.purged.map_or(0, |purged| purged + 1);
+    let entries = log.last.map_or(0, |last| last + 1).saturating_sub(first);
+    let part_bytes = after_bytes.max(log.bytes / PARTS);
+    let most = (entries.saturating_mul(part_bytes) / log.bytes.max(1)).max(1);
+    (first..=upto)
+        .step_by(most as usize)
+        .map(move |from| from.saturating_add(most - 1).min(upto))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_is_given_up_behind_snapshot_margin_and_recent_followers() {
+        let log = |purged, last, bytes| Log {
+            purged,
+            last: Some(last),
+            bytes,
+        };
+        let patience = 4_000;
+        for (log, announced, matched, expected) in [
+            // Nothing announced, nothing given up.
+            (log(None, 999, 1_000), None, None, None),
+            // A quarter is kept, and never less than the fixed margin.
+            (log(None, 999, 1_000), Some(999), None, Some(749)),
+            (log(None, 29, 1_000), Some(29), None, Some(13)),
+            (log(None, 9, 1_000), Some(9), None, None),
+            // Never past what is announced.
+            (log(None, 999, 1_000), Some(500), None, Some(500)),
+            // A recent follower is waited for, one without any entry too …
+            (log(None, 999, 1_000), Some(999), Some(Some(100)), Some(100)),
+            (log(None, 999, 1_000), Some(999), Some(None), None),
+            // … but not for ever.
+            (log(None, 999, 4_000), Some(999), Some(Some(100)), Some(749)),
+            // What is purged is purged.
+            (log(Some(800), 999, 1_000), Some(999), None, Some(950)),
+            (log(Some(980), 999, 1_000), Some(999), None, Some(983)),
+            (log(Some(990), 999, 1_000), Some(999), None, None),
+        ] {
+            let got = purge_upto(log, announced, matched, patience);
+            assert_eq!(got, expected, "{log:?} {announced:?} {matched:?}");
+        }
+    }
+
+    #[test]
+    fn much_log_is_given_up_in_parts() {
+        let log = |purged, last, bytes| Log {
+            purged,
+            last: Some(last),
+            bytes,
+        };
+        for (log, upto, expected) in [
+            (log(None, 999, 1_000), 749, vec![749]),
+            (log(None, 999, 4_000), 749, vec![249, 499, 749]),
+            (log(Some(99), 1_099, 4_000), 700, vec![349, 599, 700]),
+            (log(None, 999, 4_000), 0, vec![0]),
+            (log(None, 159, 160_000), 29, vec![9, 19, 29]),
+            // One at least, however large they are.
+            (log(None, 19, 900_000), 3, vec![0, 1, 2, 3]),
+        ] {
+            let got: Vec<u64> = parts(log, upto, 1_000).collect();
+            assert_eq!(got, expected, "{log:?} {upto}");
+        }
+    }
+
+    #[test]
+    fn an_image_is_waited_for_by_its_size_and_the_room_there_is() {
+        let disk = |free_bytes| Disk {
+            capacity_bytes: 1_000_000,
+            free_bytes,
+            reserve_bytes: 1_000,
+        };
+        for (image, disk, expected) in [
+            (100, disk(500_000), 1_600),
+            (50_000, disk(500_000), 50_000),
+            // The log shares the room with the state.
+            (50_000, disk(21_000), 20_000),
+            (50_000, disk(1_001), 1_600),
+            // Nothing is waited for at the expense of the reserve.
+            (50_000, disk(1_000), 0),
+            (50_000, Disk::default(), 1_600),
+        ] {
+            assert_eq!(image_patience(100, image, &disk), expected, "{disk:?}");
+        }
+    }
+}

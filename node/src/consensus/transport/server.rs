@@ -1,0 +1,365 @@
+//! The peer port: accepts connections, lets in members of the same cluster that address this
+//! one, and hands their requests to the consensus library. Whatever is malformed, too large or
+//! too slow ends its connection and nothing else.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use flower_api::limits;
+use flower_store::{
+    LogRecord,
+    sabotage::{Break, is_broken},
+};
+use openraft::{
+    ReadPolicy,
+    async_runtime::watch::WatchReceiver,
+    errors::RaftError,
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+        VoteRequest,
+    },
+};
+use parking_lot::Mutex;
+use tokio::{io::ReadHalf, io::WriteHalf, sync::Semaphore};
+
+use crate::{
+    consensus::{
+        Raft,
+        members::identity::Judgement,
+        snapshot::receive::Receiver,
+        storage::space::{self, Space},
+        types::{WireVote, decode, encode, entry, log_id, position},
+    },
+    env::{Env, Fatal, Listener, Mono},
+};
+
+use super::{
+    handshake::{self, Hello, Refusal, Welcome},
+    links::{CONNECT_LIMIT, Links, Stream, transit},
+    wire::{
+        Append, AppendAnswer, Purpose, Request, Response, TransferRefusal, read_frame, write_frame,
+    },
+};
+
+/// Connections at once; more wait in the system's queue.
+const CONNECTIONS: usize = 256;
+/// A connection over which nothing is asked is closed; a large request may take longer to come.
+const IDLE_LIMIT: Duration = Duration::from_secs(60);
+/// The same peer's same refusal is told at most this often …
+const COMPLAIN_EVERY: Duration = Duration::from_secs(30);
+/// … and so many of them at once.
+const COMPLAINTS: usize = 64;
+/// After a failed accept (no file descriptors, most likely).
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// What serving a peer needs.
+#[derive(Clone)]
+pub(crate) struct Server {
+    pub(crate) env: Env,
+    pub(crate) raft: Raft,
+    pub(crate) links: Arc<Links>,
+    pub(crate) space: Space,
+    pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) complaints: Arc<Complaints>,
+}
+
+/// Who was refused lately, why, and when that was first said.
+pub(crate) type Complaints = Mutex<BTreeMap<(IpAddr, String), Mono>>;
+
+impl Server {
+    /// Accepts until the node stops.
+    pub(crate) async fn run(self, mut listener: Box<dyn Listener>) -> Result<(), Fatal> {
+        let room = Arc::new(Semaphore::new(CONNECTIONS));
+        loop {
+            let Ok(place) = room.clone().acquire_owned().await else {
+                return Ok(());
+            };
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                () = self.env.tasks.stopping() => return Ok(()),
+            };
+            match accepted {
+                Ok((stream, from)) => {
+                    let server = self.clone();
+                    self.env.tasks.spawn_brief("peer connection", async move {
+                        tokio::select! {
+                            () = server.serve(stream, from) => {}
+                            () = server.env.tasks.stopping() => {}
+                        }
+                        drop(place);
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a peer connection");
+                    self.env.sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    async fn serve(&self, mut stream: Stream, from: SocketAddr) {
+        let tokens = self.links.secrets().tokens();
+        let handshake = handshake::accept(
+            &mut stream,
+            &tokens,
+            |nonce| self.links.fill(nonce),
+            |hello| self.judge(hello),
+        );
+        let hello = match self.env.within(CONNECT_LIMIT, handshake).await {
+            Some(Ok(hello)) => hello,
+            Some(Err(error)) => {
+                self.complain(from, &error.to_string());
+                return;
+            }
+            None => {
+                self.complain(from, "the handshake timed out");
+                return;
+            }
+        };
+        let (read, write) = tokio::io::split(stream);
+        let served = match hello.purpose {
+            Purpose::Image => self.take_image(read, write).await,
+            purpose => self.answer_all(purpose, read, write).await,
+        };
+        if let Err(error) = served {
+            tracing::debug!(peer = %hello.sender, %from, purpose = ?hello.purpose, %error, "peer connection closed");
+            let garbled = error.kind() == io::ErrorKind::InvalidData;
+            if garbled && self.links.may_tell_of(hello.sender) {
+                tracing::warn!(peer = %hello.sender, %from, %error, "invalid message from a peer; closing the connection");
+            }
+        }
+    }
+
+    /// Says why a peer was not let in, but not ten times a second.
+    fn complain(&self, from: SocketAddr, why: &str) {
+        let now = self.env.clock.mono();
+        let mut complaints = self.complaints.lock();
+        complaints.retain(|_, at| now - *at < COMPLAIN_EVERY);
+        let key = (from.ip(), why.to_owned());
+        let news = complaints.len() < COMPLAINTS && !complaints.contains_key(&key);
+        if news {
+            complaints.insert(key, now);
+            tracing::warn!(%from, why, "rejected a peer");
+        } else {
+            tracing::debug!(%from, why, "rejected a peer");
+        }
+    }
+
+    async fn judge(&self, hello: Hello) -> Result<Welcome, Refusal> {
+        let me = self.links.me();
+        match me.judge(&hello) {
+            Judgement::LetIn => {}
+            Judgement::Refuse(refusal) => return Err(refusal),
+            Judgement::Outlived(by) => {
+                self.links.outlived(by).await;
+                return Err(Refusal::Outlived(by));
+            }
+            Judgement::Adopt => {
+                let initialized = self.raft.is_initialized().await;
+                if !matches!(initialized, Ok(false)) {
+                    return Err(Refusal::State("it has data but no cluster id".into()));
+                }
+                match me.adopt(&hello.cluster, hello.recovery).await {
+                    Ok(true) => {}
+                    Ok(false) => {
+                        return Err(Refusal::State("it has just joined another cluster".into()));
+                    }
+                    Err(error) => {
+                        let why = format!("cannot save the cluster id: {error}");
+                        self.env.tasks.fail(Fatal::new(why.clone()));
+                        return Err(Refusal::State(why));
+                    }
+                }
+            }
+        }
+        self.links
+            .learn_client_address(hello.sender, hello.client_address);
+        Ok(Welcome {
+            client_address: me.client_address.clone(),
+        })
+    }
+
+    async fn take_image(
+        &self,
+        mut read: ReadHalf<Stream>,
+        mut write: WriteHalf<Stream>,
+    ) -> io::Result<()> {
+        let receiver = Receiver {
+            env: self.env.clone(),
+            raft: self.raft.clone(),
+            one: self.receiving.clone(),
+        };
+        receiver.run(&mut read, &mut write).await
+    }
+
+    async fn answer_all(
+        &self,
+        purpose: Purpose,
+        mut read: ReadHalf<Stream>,
+        mut write: WriteHalf<Stream>,
+    ) -> io::Result<()> {
+        let max = purpose.max_frame();
+        let limit = IDLE_LIMIT + transit(max);
+        loop {
+            let frame = self.env.within(limit, read_frame(&mut read, max)).await;
+            let Some(Some((number, body))) = frame.transpose()? else {
+                return Ok(());
+            };
+            let request: Request = decode(&body)?;
+            drop(body);
+            let response = self.answer(request).await?;
+            write_frame(&mut write, number, &encode(&response)).await?;
+        }
+    }
+
+    async fn answer(&self, request: Request) -> io::Result<Response> {
+        let answer = match request {
+            Request::Append(append) => return self.append(append).await,
+            Request::Vote {
+                pre,
+                vote,
+                last,
+                transfer,
+            } => {
+                let mut request = VoteRequest::new(vote.into(), last.map(log_id));
+                request.leadership_transfer = transfer;
+                let voted = if pre {
+                    self.raft.pre_vote(request).await
+                } else {
+                    self.raft.vote(request).await
+                };
+                voted.map(|v| Response::Vote {
+                    vote: WireVote::from(&v.vote),
+                    granted: v.vote_granted,
+                    last: v.last_log_id.as_ref().map(position),
+                })
+            }
+            Request::Transfer { from, to, last } => {
+                let request = TransferLeaderRequest::new(from.into(), to, last.map(log_id));
+                let taken = self.raft.handle_transfer_leader(request).await;
+                taken
+                    .map(|taken| Response::Transfer(taken.map_err(refusal)))
+                    .map_err(RaftError::Fatal)
+            }
+            Request::Fence => return Ok(self.fence().await),
+        };
+        Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
+    }
+
+    /// Takes entries, or a sign of life.
+    async fn append(&self, append: Append) -> io::Result<Response> {
+        let decoded = append.records.iter().map(|bytes| {
+            LogRecord::decode(bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
+        });
+        let mut records = decoded.collect::<io::Result<Vec<_>>>()?;
+        let mut committed = append.committed;
+        let mut part = None;
+        match self.takes(&records).await {
+            Err(why) => return Ok(Response::Failed(why)),
+            Ok(taken) if taken < records.len() => {
+                records.truncate(taken);
+                part = records.last().map(|record| record.position);
+                committed = committed.min(part);
+            }
+            Ok(_) => {}
+        }
+        let entries = records.into_iter().map(entry);
+        let request = AppendEntriesRequest {
+            vote: append.vote.into(),
+            prev_log_id: append.previous.map(log_id),
+            entries: entries.collect::<io::Result<_>>()?,
+            leader_commit: committed.map(log_id),
+        };
+        let low_space = self.space.is_low();
+        let taken = self.raft.append_entries(request).await;
+        // The leader of this vote has been told of more than there is: whatever else this
+        // member has told may be lost too.
+        if let Some(had) = append.acknowledged
+            && matches!(taken, Ok(AppendEntriesResponse::Conflict))
+            && append
+                .previous
+                .is_some_and(|previous| previous.index <= had.index)
+        {
+            return Ok(Response::Failed(self.links.went_back(had).await));
+        }
+        if let Some(word) = &append.word
+            && taken.as_ref().is_ok_and(is_taken)
+        {
+            self.links.contacts().hear(word);
+        }
+        let answer = taken.map(|taken| Response::Append {
+            answer: match append_answer(taken) {
+                AppendAnswer::Success if part.is_some() => AppendAnswer::Partial(part),
+                answer => answer,
+            },
+            low_space,
+            mark: self.links.contacts().mark(),
+        });
+        Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
+    }
+
+    /// How many of the leader's entries there is room for; those that are here already take none, and
+    /// each new leader begins by repeating some.
+    async fn takes(&self, records: &[LogRecord]) -> Result<usize, String> {
+        if records.is_empty() || !self.space.is_low() {
+            return Ok(records.len());
+        }
+        let last = self.raft.metrics().borrow_watched().last_log_index;
+        let costs = records.iter().map(|record| {
+            let known = last.is_some_and(|last| record.position.index <= last);
+            if known { 0 } else { space::cost(record) }
+        });
+        self.space
+            .takes(&self.env, &costs.collect::<Vec<_>>())
+            .await
+    }
+
+    async fn fence(&self) -> Response {
+        if is_broken(Break::FenceBeforeCommit)
+            && let Some(fence) = crate::consensus::fence::unasked(&self.raft)
+        {
+            return Response::Fence(fence.index);
+        }
+        match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
+            Ok(linearizer) => Response::Fence(linearizer.read_log_id().index()),
+            Err(error) => Response::Failed(error.to_string()),
+        }
+    }
+}
+
+/// Whether this node takes the sender for its leader.
+fn is_taken(response: &AppendEntriesResponse<crate::consensus::types::Types>) -> bool {
+    !matches!(response, AppendEntriesResponse::HigherVote(_))
+}
+
+fn append_answer(response: AppendEntriesResponse<crate::consensus::types::Types>) -> AppendAnswer {
+    match response {
+        AppendEntriesResponse::Success => AppendAnswer::Success,
+        AppendEntriesResponse::PartialSuccess(upto) => {
+            AppendAnswer::Partial(upto.as_ref().map(position))
+        }
+        AppendEntriesResponse::Conflict => AppendAnswer::Conflict,
+        AppendEntriesResponse::HigherVote(vote) => AppendAnswer::HigherVote(WireVote::from(&vote)),
+    }
+}
+
+fn refusal(error: TransferLeaderError<crate::consensus::types::Types>) -> TransferRefusal {
+    match error {
+        TransferLeaderError::VoteChanged { expected, actual } => TransferRefusal::VoteChanged {
+            expected: WireVote::from(&expected),
+            actual: WireVote::from(&actual),
+        },
+        TransferLeaderError::LogNotFlushed { expected, actual } => TransferRefusal::LogNotFlushed {
+            expected: expected.as_ref().map(position),
+            actual: actual.as_ref().map(position),
+        },
+    }
+}
+
+/// A connection's append frames and everything else must fit what a sender may send.
+const _: () = assert!(limits::PEER_MESSAGE_BYTES < u32::MAX as u64);

@@ -1,0 +1,196 @@
+//! Runs an export: a task makes the lines of one view, page by page on the image lane, as fast
+//! as whoever asked takes them. What the lines are is the engine's to say.
+
+use std::{io, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use flower_api::{
+    export::{GivenUp, Line},
+    wire::{Problem, ReadClass, code},
+};
+use flower_engine::{
+    View, ViewError,
+    export::{Exporter, Source},
+};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::env::{Env, Fatal, LaneId, Mono};
+
+use super::service::Service;
+
+/// Bytes of a page, about.
+const PAGE_BYTES: usize = 64 << 10;
+/// Given out at a time; more than a page with the largest row.
+const PIECE_BYTES: usize = 1 << 20;
+/// Pages made ahead of what was taken, and the last word.
+const AHEAD: usize = 3;
+
+/// The pages of an export. One that ends without the line `end` is cut short; a last line
+/// `givenUp` says why.
+pub type Pages = ReceiverStream<io::Result<Bytes>>;
+
+impl Service {
+    /// The lines of a view that is as fresh as `class` asks. The view is held until the last
+    /// page is taken, while there is room for that, and as long as pages are taken at all.
+    ///
+    /// # Errors
+    /// As a read of this class; `overloaded` while another export is under way here.
+    pub async fn export(
+        &self,
+        cells: bool,
+        class: ReadClass,
+        deadline: Mono,
+    ) -> Result<Pages, Box<Problem>> {
+        let turn = self.exporting.clone().try_acquire_owned();
+        let turn = turn.map_err(|_| Box::new(busy()))?;
+        let hold = self.consensus.hold();
+        let view = self.reader.view(class, deadline).await?;
+        let identity = self.identity();
+        let source = Source {
+            cluster: identity.cluster,
+            group: identity.group,
+            program: identity.version,
+            revision: view.revision(),
+            cells,
+        };
+        tracing::info!(revision = %source.revision, cells, "export started");
+        let exporter = Exporter::new(view as Arc<dyn View>, source);
+        let (give, pages) = mpsc::channel(AHEAD);
+        let stall = Duration::from_millis(self.settings.watches.stall_ms);
+        let making = make(self.env.clone(), exporter, give, stall, hold.ended());
+        self.env.tasks.spawn_brief("export", async move {
+            making.await;
+            drop(turn);
+        });
+        Ok(ReceiverStream::new(pages))
+    }
+}
+
+/// Hands out the pages, and says with the last line why there are no more when the view has to go
+/// before that: `no_room` resolves then.
+async fn make(
+    env: Env,
+    exporter: Exporter,
+    give: mpsc::Sender<io::Result<Bytes>>,
+    stall: Duration,
+    no_room: impl Future<Output = String>,
+) {
+    // There is room for the last word, however little is taken.
+    let Ok(last) = give.clone().reserve_owned().await else {
+        return;
+    };
+    let ended = tokio::select! {
+        biased;
+        () = env.tasks.stopping() => return,
+        why = no_room => Err(why),
+        ended = hand_out(&env, exporter, give, stall) => ended,
+    };
+    if let Err(why) = ended {
+        tracing::warn!(why, "export aborted");
+        last.send(Ok(given_up(why)));
+    }
+}
+
+async fn hand_out(
+    env: &Env,
+    mut exporter: Exporter,
+    give: mpsc::Sender<io::Result<Bytes>>,
+    stall: Duration,
+) -> Result<(), String> {
+    loop {
+        let work = move || {
+            let page = exporter.page(PAGE_BYTES);
+            (exporter, page)
+        };
+        let page: Result<Option<Bytes>, ViewError>;
+        (exporter, page) = env
+            .run_on(LaneId::Image, work)
+            .await
+            .map_err(|gone| gone.to_string())?;
+        let page = match page {
+            Ok(Some(page)) if page.is_empty() => continue,
+            Ok(Some(page)) => page,
+            Ok(None) => return Ok(()),
+            Err(error) => {
+                env.tasks.fail(Fatal::new(error.to_string()));
+                return Err(error.to_string());
+            }
+        };
+        // The first page has the whole bundle, which takes a slow client long: each piece has the
+        // whole time. No other page is so large, so that all else is cut at the end of a line.
+        let mut left = page;
+        while !left.is_empty() {
+            let piece = left.split_to(left.len().min(PIECE_BYTES));
+            match env.within(stall, give.send(Ok(piece))).await {
+                Some(Ok(())) => {}
+                Some(Err(_)) => {
+                    tracing::info!("export aborted: the client disconnected");
+                    return Ok(());
+                }
+                None => {
+                    return Err(format!(
+                        "the client read nothing for {stall:?} [setting: FLOWER_CLIENT_STALL_MS]"
+                    ));
+                }
+            }
+        }
+    }
+}
+
+fn given_up(why: String) -> Bytes {
+    let line = Line::GivenUp(GivenUp { why });
+    let mut line = serde_json::to_vec(&line).unwrap_or_default();
+    line.push(b'\n');
+    line.into()
+}
+
+fn busy() -> Problem {
+    Problem::new(
+        429,
+        code::OVERLOADED,
+        "Overloaded",
+        "another export is in progress on this node; wait for it or use another node",
+    )
+    .retryable()
+}
+
+#[cfg(test)]
+mod tests {
+    use flower_engine::view::MemoryView;
+    use flower_store::SimDisk;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_export_that_nobody_takes_or_that_has_no_room_lets_go_and_says_why() {
+        let env = Env::real(Arc::new(SimDisk::new(1))).unwrap();
+        for (full, expected) in [(false, "the client read nothing"), (true, "no room")] {
+            let source = Source {
+                cluster: None,
+                group: flower_api::GroupId(0),
+                program: String::new(),
+                revision: flower_api::Revision(0),
+                cells: false,
+            };
+            let exporter = Exporter::new(Arc::new(MemoryView::default()), source);
+            let no_room = async move {
+                match full {
+                    true => "no room".to_owned(),
+                    false => std::future::pending().await,
+                }
+            };
+            // Room for the first of two pages.
+            let (give, mut pages) = mpsc::channel(2);
+            let stall = Duration::from_millis(20);
+            make(env.clone(), exporter, give, stall, no_room).await;
+            let mut last = Bytes::new();
+            while let Some(page) = pages.recv().await {
+                last = page.unwrap();
+            }
+            let last = String::from_utf8_lossy(&last);
+            assert!(last.starts_with("{\"givenUp\""), "{last}");
+            assert!(last.contains(expected), "{last}");
+        }
+    }
+}

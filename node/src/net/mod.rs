@@ -1,0 +1,5 @@
+//! Outgoing connections, request forwarding and request memory permits.
+
+pub mod dial;
+pub mod forward;
+pub mod share;

@@ -1,0 +1,4 @@
+//! The read and write paths of a partition.
+
+pub mod read;
+pub mod write;

@@ -1,0 +1,389 @@
+//! What is known of queries, and what is under way for them: one structure behind one lock,
+//! so that cache, hub and evaluations never disagree. Pure but for the channels that it keeps.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use flower_api::{Revision, wire::Problem};
+use tokio::sync::watch;
+
+use super::{
+    cache::{Cache, Found},
+    hub::{Ask, Hub, Number, Refused},
+    key::{Key, Outcome},
+};
+use crate::consensus::storage::recent::Ring;
+
+/// Functions remembered as volatile; an application that has more begins anew.
+const VOLATILE: usize = 10_000;
+
+/// Tells of an evaluation's end.
+pub(crate) type Landing = watch::Receiver<Option<Result<Landed, Box<Problem>>>>;
+
+/// An outcome, and what it is of.
+#[derive(Debug, Clone)]
+pub struct Answered {
+    /// The outcome.
+    pub outcome: Arc<Outcome>,
+    /// A revision at which it holds.
+    pub revision: Revision,
+    /// Hash of the deployment that made it.
+    pub deployment: Arc<str>,
+}
+
+/// Kept by the board for every watch.
+pub(crate) type Wakers = BTreeMap<Number, Arc<tokio::sync::Notify>>;
+pub(crate) type News = BTreeSet<Number>;
+pub(crate) type Teller = watch::Sender<Option<Result<Landed, Box<Problem>>>>;
+
+/// An evaluation that has ended.
+#[derive(Debug, Clone)]
+pub struct Landed {
+    /// Position of its view.
+    pub at: u64,
+    /// What it came to.
+    pub answered: Answered,
+}
+
+impl Landed {
+    /// Whether a call that came meanwhile, and needs a state at `at` or later, may have it.
+    pub(crate) fn serves(&self, at: u64) -> bool {
+        self.at >= at && !self.answered.outcome.is_volatile()
+    }
+}
+
+/// The board.
+pub struct Board {
+    cache: Cache,
+    /// What is watched.
+    pub hub: Hub,
+    /// Evaluations that calls may share.
+    flights: BTreeMap<Key, Flight>,
+    /// Evaluations for watches, by the position of their view.
+    queue: BTreeMap<(Key, u64), Landing>,
+    /// Functions into whose results the time or a random number went.
+    volatile: BTreeSet<Arc<str>>,
+    last_flight: u64,
+    wakers: Wakers,
+}
+
+struct Flight {
+    number: u64,
+    at: u64,
+    tell: Teller,
+}
+
+/// What a call does next.
+pub(crate) enum Next {
+    /// It is known.
+    Known(Arc<Outcome>),
+    /// A later state is: take a newer view.
+    Renew,
+    /// Evaluate for this call alone.
+    Alone,
+    /// Wait for an evaluation under way.
+    Join(Landing),
+    /// Evaluate for all who come meanwhile, under this number, and wait for it.
+    Fly(u64, Landing),
+}
+
+impl Board {
+    pub(crate) fn new(cache_bytes: u64, hub: Hub) -> Self {
+        Self {
+            cache: Cache::new(cache_bytes),
+            hub,
+            flights: BTreeMap::new(),
+            queue: BTreeMap::new(),
+            volatile: BTreeSet::new(),
+            last_flight: 0,
+            wakers: Wakers::new(),
+        }
+    }
+
+    /// Counts of the cache.
+    pub fn cache_stats(&self) -> super::cache::CacheStats {
+        self.cache.stats()
+    }
+
+    /// What a call does that needs the outcome at `at` or later.
+    pub(crate) fn next(&mut self, key: &Key, deployment: &str, at: u64, ring: &Ring) -> Next {
+        if self.volatile.contains(&key.name) {
+            return Next::Alone;
+        }
+        match self.cache.find(key, deployment, at, ring) {
+            Found::Valid(outcome, _) if !outcome.is_logged() => {
+                self.cache.count(true);
+                return Next::Known(outcome);
+            }
+            Found::Newer => return Next::Renew,
+            Found::Valid(..) | Found::Nothing => {}
+        }
+        if let Some(flight) = self.flights.get(key) {
+            return Next::Join(flight.tell.subscribe());
+        }
+        self.cache.count(false);
+        match self.take_off(key, at) {
+            Some(number) => Next::Fly(number, self.flights[key].tell.subscribe()),
+            None => Next::Alone,
+        }
+    }
+
+    /// Calls that come from now on share an evaluation at `at`, unless one is under way.
+    pub(crate) fn take_off(&mut self, key: &Key, at: u64) -> Option<u64> {
+        if self.flights.contains_key(key) {
+            return None;
+        }
+        self.last_flight += 1;
+        let flight = Flight {
+            number: self.last_flight,
+            at,
+            tell: watch::Sender::new(None),
+        };
+        self.flights.insert(key.clone(), flight);
+        Some(self.last_flight)
+    }
+
+    /// A shared evaluation has ended.
+    pub(crate) fn land(&mut self, key: &Key, number: u64, landed: Result<Landed, Box<Problem>>) {
+        let ended = self.flights.get(key).is_some_and(|f| f.number == number);
+        if ended && let Some(flight) = self.flights.remove(key) {
+            debug_assert!(landed.as_ref().map_or(true, |l| l.at == flight.at));
+            flight.tell.send_replace(Some(landed));
+        }
+    }
+
+    /// The evaluation for watches at `at`; or, when there is none, what tells of the one that
+    /// the caller begins.
+    pub(crate) fn queued(&mut self, key: &Key, at: u64) -> Result<Landing, (Teller, Landing)> {
+        let place = (key.clone(), at);
+        if let Some(landing) = self.queue.get(&place) {
+            return Ok(landing.clone());
+        }
+        let (tell, landing) = watch::channel(None);
+        self.queue.insert(place, landing.clone());
+        Err((tell, landing))
+    }
+
+    /// An evaluation for watches has ended.
+    pub(crate) fn dequeue(&mut self, key: &Key, at: u64) {
+        self.queue.remove(&(key.clone(), at));
+    }
+
+    /// Evaluations for watches that wait or run.
+    pub(crate) fn waiting(&self) -> usize {
+        self.queue.len()
+    }
+
+    /// The outcome at exactly `at`, for a watch.
+    pub(crate) fn known(
+        &mut self,
+        key: &Key,
+        deployment: &str,
+        at: u64,
+        ring: &Ring,
+        now_ms: u64,
+    ) -> Option<Arc<Outcome>> {
+        let Found::Valid(outcome, holds) = self.cache.find(key, deployment, at, ring) else {
+            return None;
+        };
+        self.hub.learn(key, holds, &outcome, ring, now_ms);
+        Some(outcome)
+    }
+
+    /// Remembers an outcome, of an evaluation for watches or for calls.
+    pub(crate) fn keep(
+        &mut self,
+        key: &Key,
+        landed: &Landed,
+        for_watches: bool,
+        ring: &Ring,
+        now_ms: u64,
+    ) {
+        let Answered {
+            outcome,
+            deployment,
+            ..
+        } = &landed.answered;
+        if outcome.is_volatile() {
+            if self.volatile.len() >= VOLATILE {
+                self.volatile.clear();
+            }
+            self.volatile.insert(key.name.clone());
+        }
+        // A call that ran out of time says nothing of the result that watches have.
+        if outcome.is_shaky() && !for_watches {
+            return;
+        }
+        let watched = self.hub.watched(key);
+        self.hub.learn(key, landed.at, outcome, ring, now_ms);
+        // What only the moment made so is of no use to anybody but watches. Of a failure, the hub
+        // has what it read, which takes up room like any other's.
+        if (outcome.is_shaky() || outcome.is_volatile()) && !watched {
+            return;
+        }
+        for gone in self.cache.put(key, deployment, landed.at, outcome, watched) {
+            self.hub.forget(&gone);
+        }
+    }
+
+    /// Resizes the query cache.
+    pub fn resize_cache(&mut self, bytes: u64) {
+        for gone in self.cache.resize(bytes) {
+            self.hub.forget(&gone);
+        }
+    }
+
+    /// A watch is to be woken when it has news.
+    pub fn wakes(&mut self, number: Number, waker: Arc<tokio::sync::Notify>) {
+        self.wakers.insert(number, waker);
+    }
+
+    /// What a watch asks for changes in the cache's order too.
+    pub fn watch(&mut self, keys: impl IntoIterator<Item = Key>) {
+        for key in keys {
+            self.cache.watch(&key, true);
+        }
+    }
+
+    /// Removes queries from a watch, then adds others. Returns how many it has then.
+    ///
+    /// # Errors
+    /// As the hub refuses.
+    pub fn change(
+        &mut self,
+        number: Number,
+        remove: &[Arc<str>],
+        add: &[Ask],
+    ) -> Result<usize, Refused> {
+        let left = self.hub.change(number, remove, add)?;
+        self.unwatch(left);
+        self.watch(add.iter().map(|ask| ask.key.clone()));
+        self.wake(&News::from([number]));
+        Ok(self.hub.size(number).unwrap_or(0))
+    }
+
+    /// Ends a watch.
+    pub fn close(&mut self, number: Number) {
+        self.wakers.remove(&number);
+        let left = self.hub.close(number);
+        self.unwatch(left);
+    }
+
+    fn unwatch(&mut self, left: Vec<Key>) {
+        for key in left {
+            self.cache.watch(&key, false);
+        }
+    }
+
+    /// Marks everything noted; wakes those that have news.
+    pub(crate) fn catch_up(&mut self, ring: &Ring, applied: Revision, now_ms: u64) {
+        let last = ring.last();
+        let revision = ring.revision().max(applied);
+        let news = match self.hub.queries() {
+            // Nobody to tell: what was written is of no interest.
+            0 => self.hub.mark(Some(&[]), last, revision, now_ms),
+            _ => {
+                let written = ring.since(self.hub.marked());
+                self.hub.mark(written.as_deref(), last, revision, now_ms)
+            }
+        };
+        self.wake(&news);
+    }
+
+    pub(crate) fn tick(&mut self, now_ms: u64) {
+        let news = self.hub.tick(now_ms);
+        self.wake(&news);
+    }
+
+    fn wake(&self, news: &News) {
+        for number in news {
+            if let Some(waker) = self.wakers.get(number) {
+                waker.notify_one();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flower_api::wire::code;
+    use flower_engine::{ReadSetBuilder, Space};
+
+    use super::*;
+    use crate::partition::read::shared::hub::{
+        Bounds,
+        tests::{ask, bounds, key, outcome, written},
+    };
+
+    fn landed(outcome: Arc<Outcome>) -> Landed {
+        let answered = Answered {
+            outcome,
+            revision: Revision(1),
+            deployment: "d".into(),
+        };
+        Landed { at: 1, answered }
+    }
+
+    /// A watch of a query that has read one key and has its result; then an evaluation that used
+    /// its time up; then the key is written: whether the watch hears of it at once.
+    fn is_told(used_up_by_watches: bool) -> bool {
+        let mut board = Board::new(1 << 20, Hub::new(bounds(), 1, Revision(1)));
+        let (mut ring, key) = (Ring::new(1 << 20, 1), key("q"));
+        board.hub.open(1, &[ask("a", "q")], Revision(0)).unwrap();
+        let good = outcome(&key, "1", &[7]);
+        board.keep(&key, &landed(good.clone()), true, &ring, 0);
+        let told = BTreeMap::from([(key.clone(), good)]);
+        board.hub.settle(1, 1, Revision(1), &told);
+        assert!(!board.hub.has_news(1));
+
+        let problem = Problem::new(500, code::BUDGET, "Budget", "too long");
+        let late = landed(Arc::new(Outcome::new(&key, Err(problem), None)));
+        board.keep(&key, &late, used_up_by_watches, &ring, 0);
+
+        ring.note(written(2, &[7]));
+        board.catch_up(&ring, Revision(2), 1);
+        board.hub.has_news(1)
+    }
+
+    #[test]
+    fn what_failed_queries_have_read_is_kept_while_there_is_room() {
+        let bounds = Bounds {
+            watches: 9,
+            ..bounds()
+        };
+        let mut board = Board::new(10_000, Hub::new(bounds, 1, Revision(1)));
+        let mut ring = Ring::new(1 << 20, 1);
+        let keys = ["a", "b", "c", "d", "e", "f", "g", "h"].map(key);
+        for (number, key) in (0..).zip(&keys) {
+            let ask = ask("q", &key.name);
+            board.hub.open(number, &[ask], Revision(0)).unwrap();
+            let mut reads = ReadSetBuilder::default();
+            reads.record(Space::Data, &[7; 2_000]);
+            let problem = Problem::new(500, code::BUDGET, "Budget", "too many rows");
+            let failed = Arc::new(Outcome::new(key, Err(problem), Some(reads.finish())));
+            board.keep(key, &landed(failed.clone()), true, &ring, 0);
+            let told = BTreeMap::from([(key.clone(), failed)]);
+            board.hub.settle(number, 1, Revision(1), &told);
+            assert!((2_000..=10_000).contains(&board.cache_stats().bytes));
+        }
+        // Nothing that they read: only those of which nobody knows that any more look again.
+        ring.note(written(2, &[9]));
+        board.catch_up(&ring, Revision(2), 60_000);
+        let looks = (0..8).map(|number| board.hub.has_news(number));
+        let looks: Vec<bool> = looks.collect();
+        assert_eq!(looks, [true, true, true, true, false, false, false, false]);
+        // Nor do they take up room once nobody watches them.
+        for number in 0..8 {
+            board.close(number);
+        }
+        assert_eq!(board.cache_stats().bytes, 0);
+    }
+
+    #[test]
+    fn a_calls_used_up_time_silences_no_watch() {
+        assert!(is_told(false));
+        assert!(!is_told(true), "a watch's own is tried again later");
+    }
+}

@@ -1,0 +1,91 @@
+//! What watches have been told: which outcomes are news to one of them, and that it has them.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use flower_api::Revision;
+
+use super::{Hub, Number, Told};
+use crate::partition::read::shared::key::{Etag, Key, Outcome};
+
+impl Hub {
+    /// Under how many ids a watch has yet to be told this outcome.
+    pub fn untold(&self, number: Number, key: &Key, etag: Etag) -> usize {
+        let watch = self.watches.get(&number);
+        let asked = watch.and_then(|watch| watch.asks.get(self.ids.get(key)?));
+        let told = asked.into_iter().flat_map(|asked| asked.told.values());
+        told.filter(|told| **told != Some(etag)).count()
+    }
+
+    /// What of these outcomes differs from what the watch was told.
+    pub fn changes(&self, number: Number, outcomes: &BTreeMap<Key, Arc<Outcome>>) -> Vec<Told> {
+        let Some(watch) = self.watches.get(&number) else {
+            return Vec::new();
+        };
+        let mut changes = Vec::new();
+        for (key, outcome) in outcomes {
+            let asked = self.ids.get(key).and_then(|query| watch.asks.get(query));
+            for (id, told) in asked.into_iter().flat_map(|asked| &asked.told) {
+                if *told != Some(outcome.etag) {
+                    changes.push(Told {
+                        id: id.clone(),
+                        outcome: outcome.clone(),
+                    });
+                }
+            }
+        }
+        changes
+    }
+
+    /// The watch has these outcomes already, and they hold at `at`. One that it has asked for
+    /// anew since it was compared stays due.
+    pub fn still(&mut self, number: Number, at: u64, same: &BTreeMap<Key, Etag>) {
+        for (key, etag) in same {
+            if self.untold(number, key, *etag) == 0 {
+                self.has(number, key, at, *etag);
+            }
+        }
+    }
+
+    /// The watch is told all of these outcomes at `at`, which has `revision`. Returns the
+    /// revision that it had come to.
+    pub fn settle(
+        &mut self,
+        number: Number,
+        at: u64,
+        revision: Revision,
+        outcomes: &BTreeMap<Key, Arc<Outcome>>,
+    ) -> Revision {
+        for (key, outcome) in outcomes {
+            self.has(number, key, at, outcome.etag);
+        }
+        let Some(watch) = self.watches.get_mut(&number) else {
+            return revision;
+        };
+        watch.begun = true;
+        watch.stepped = watch.stepped.max(at);
+        let from = watch.at;
+        watch.at = from.max(revision);
+        from
+    }
+
+    fn has(&mut self, number: Number, key: &Key, at: u64, etag: Etag) {
+        let Some(query) = self.ids.get(key) else {
+            return;
+        };
+        let Some(watch) = self.watches.get_mut(&number) else {
+            return;
+        };
+        let Some(asked) = watch.asks.get_mut(query) else {
+            return;
+        };
+        asked.as_of = asked.as_of.max(Some(at));
+        for told in asked.told.values_mut() {
+            *told = Some(etag);
+        }
+        let distinct = self.queries.get(query);
+        let later = distinct.is_some_and(|d| d.touched > at && d.cool_until == 0);
+        if !later {
+            watch.due.remove(query);
+        }
+    }
+}

@@ -1,0 +1,414 @@
+//! One watch: waits for news, gets the outcome of everything that may have changed in one
+//! view, and puts a step on its way when something has. A slow client gets the newest state
+//! when it is ready for it, never a queue.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use flower_api::{
+    Revision,
+    watch::WatchId,
+    wire::{Problem, code},
+};
+use flower_store::StateView;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
+
+use super::{Allowed, STUCK, Wanted, Watches, frame::Frame, outbox::Outbox};
+use crate::{
+    env::Mono,
+    partition::read::{
+        query::index,
+        shared::key::{Etag, Key, Outcome},
+    },
+};
+
+/// A step is made within this, or begun anew in a newer view: none is held for longer.
+const STEP_LIMIT: Duration = Duration::from_secs(30);
+/// Of all the room for steps, what one may take before everything that it tells is known.
+const EARLY_PART: u32 = 16;
+/// After workers were too busy.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Why a watch ends.
+enum End {
+    /// Its client is gone.
+    Left,
+    /// Its client takes nothing: for how long it may, and the setting that says so.
+    Stalled(Duration, &'static str),
+    /// The node stops, or takes no part any more.
+    Moved(&'static str),
+    /// It cannot go on.
+    Failed(Box<Problem>),
+}
+
+/// What an attempt at a step came to.
+enum Attempt {
+    /// To be written.
+    Step(Frame, Option<OwnedSemaphorePermit>),
+    /// Nothing has changed after all.
+    Nothing,
+    /// Try again after a while.
+    Later(Duration),
+    /// Try again once there is room for a frame of so many KiB.
+    Room(u32),
+}
+
+/// What is known of a step that is being made.
+#[derive(Default)]
+struct Made {
+    /// What its client has yet to be told.
+    news: BTreeMap<Key, Arc<Outcome>>,
+    /// What it has already.
+    same: BTreeMap<Key, Etag>,
+    /// Taken up by the news.
+    room: Option<OwnedSemaphorePermit>,
+}
+
+/// One watch.
+pub(super) struct Session {
+    watches: Watches,
+    id: WatchId,
+    news: Arc<Notify>,
+    outbox: Outbox,
+    allowed: Allowed,
+    from: Revision,
+    deployment: Option<Arc<str>>,
+}
+
+impl Session {
+    pub(super) fn new(
+        watches: Watches,
+        id: WatchId,
+        news: Arc<Notify>,
+        outbox: Outbox,
+        wanted: Wanted,
+    ) -> Self {
+        Self {
+            watches,
+            id,
+            news,
+            outbox,
+            allowed: wanted.allowed,
+            from: wanted.from,
+            deployment: None,
+        }
+    }
+
+    /// Serves the watch until its end.
+    pub(super) async fn run(mut self) {
+        let (env, outbox) = (self.watches.0.env.clone(), self.outbox.clone());
+        let stall = Duration::from_millis(self.watches.0.limits.stall_ms);
+        let closing = self.watches.0.closing.clone();
+        outbox.put(Frame::opened(self.id.to_string(), self.from), None);
+        let end = tokio::select! {
+            biased;
+            () = outbox.dropped() => End::Left,
+            () = closing.cancelled() => End::Moved("this node is shutting down"),
+            () = env.tasks.stopping() => End::Moved("this node is shutting down"),
+            // Others need the room that its step takes up.
+            () = outbox.is_cut() => End::Stalled(STUCK, "FLOWER_LIMIT_WATCH_STEP"),
+            () = outbox.stalled(&env, stall) => End::Stalled(stall, "FLOWER_CLIENT_STALL_MS"),
+            end = self.serve() => end,
+        };
+        let retry_ms = self.watches.retry_ms();
+        self.watches.close(self.id.number);
+        match end {
+            End::Left => {}
+            End::Stalled(limit, setting) => {
+                let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+                tracing::info!(
+                    watch = %self.id, limit_ms, setting,
+                    "closing a watch whose client has stopped reading"
+                );
+                outbox.cut();
+            }
+            End::Moved(why) => outbox.put(Frame::moved(why, retry_ms), None),
+            End::Failed(problem) => outbox.put(Frame::ended(&problem), None),
+        }
+        outbox.finish();
+        // What waits takes up room until its client has it, or is let go.
+        tokio::select! {
+            () = outbox.dropped() => {}
+            () = env.tasks.stopping() => {}
+            () = outbox.is_cut() => {}
+            () = outbox.stalled(&env, stall) => {}
+        }
+        outbox.cut();
+        self.watches.0.outboxes.lock().remove(&self.id.number);
+    }
+
+    async fn serve(&mut self) -> End {
+        let every = Duration::from_millis(self.watches.0.limits.heartbeat_ms);
+        let mut beat = self.watches.now() + every;
+        loop {
+            if self.has_news() {
+                match self.step_or_beat(&mut beat, every).await {
+                    Ok(()) => continue,
+                    Err(end) => return end,
+                }
+            }
+            let due = self.watches.0.env.clock.sleep_until(beat);
+            tokio::select! {
+                () = self.news.notified() => {}
+                () = due => {
+                    if let Err(end) = self.beat() {
+                        return end;
+                    }
+                    beat = self.watches.now() + every;
+                }
+            }
+        }
+    }
+
+    fn has_news(&self) -> bool {
+        self.watches.0.queries.board().hub.has_news(self.id.number)
+    }
+
+    /// Makes steps until there is one, with signs of life meanwhile.
+    async fn step_or_beat(&mut self, beat: &mut Mono, every: Duration) -> Result<(), End> {
+        let (env, outbox) = (self.watches.0.env.clone(), self.outbox.clone());
+        let (queries, number) = (self.watches.0.queries.clone(), self.id.number);
+        let allowed = self.allowed.clone();
+        let step = self.step();
+        tokio::pin!(step);
+        loop {
+            tokio::select! {
+                done = &mut step => {
+                    // What was told is a sign of life; that nothing has changed is none.
+                    if done? {
+                        *beat = env.clock.mono() + every;
+                    }
+                    return Ok(());
+                }
+                () = env.clock.sleep_until(*beat) => {
+                    allowed().map_err(End::Failed)?;
+                    let same = queries.board().hub.reached(number);
+                    outbox.put_if_idle(same.map_or_else(Frame::comment, Frame::same));
+                    *beat = env.clock.mono() + every;
+                }
+            }
+        }
+    }
+
+    /// Says that nothing has changed.
+    fn beat(&self) -> Result<(), End> {
+        (self.allowed)().map_err(End::Failed)?;
+        if !self.watches.0.consensus.takes_part() {
+            return Err(End::Moved("this node was removed from its group"));
+        }
+        self.watches.0.queries.catch_up();
+        let same = self.watches.0.queries.board().hub.same(self.id.number);
+        if let Some(to) = same {
+            self.outbox.put_if_idle(Frame::same(to));
+        }
+        Ok(())
+    }
+
+    /// Makes one step, when the client is ready for it; says whether it was told anything.
+    async fn step(&mut self) -> Result<bool, End> {
+        let mut room = None;
+        loop {
+            self.outbox.has_room().await;
+            match self.attempt(room.take()).await? {
+                Attempt::Step(frame, held) => {
+                    // A watch that is never idle has no other occasion.
+                    (self.allowed)().map_err(End::Failed)?;
+                    self.watches.0.steps.fetch_add(1, Ordering::Relaxed);
+                    self.outbox.put(frame, held);
+                    return Ok(true);
+                }
+                Attempt::Nothing => return Ok(false),
+                Attempt::Later(pause) => self.watches.0.env.sleep(pause).await,
+                Attempt::Room(kib) => {
+                    // Nothing of the step is kept meanwhile.
+                    room = self.watches.room(kib).await;
+                }
+            }
+        }
+    }
+
+    async fn attempt(&mut self, held: Option<OwnedSemaphorePermit>) -> Result<Attempt, End> {
+        let (watches, number) = (self.watches.clone(), self.id.number);
+        let queries = &watches.0.queries;
+        let deadline = watches.now() + STEP_LIMIT;
+        let (_, from) = queries.board().hub.due(number);
+        let Some(view) = queries.shared_view(from, deadline).await else {
+            return Ok(Attempt::Later(PAUSE));
+        };
+        queries.catch_up();
+        let (due, _) = queries.board().hub.due(number);
+        let deployment = queries.deployment(&view).map_err(End::Failed)?;
+        let mut made = Made {
+            room: held,
+            ..Made::default()
+        };
+        // Evaluating may take long, and others need the room: large results are taken when all is
+        // known, from the query cache if that had room for them.
+        let (mut large, mut bytes) = (Vec::new(), 0);
+        let mut due = due.into_iter().peekable();
+        while let Some(key) = due.next() {
+            let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
+                return Ok(Attempt::Later(PAUSE));
+            };
+            let untold = queries.board().hub.untold(number, &key, outcome.etag);
+            if untold == 0 {
+                made.same.insert(key, outcome.etag);
+            } else {
+                bytes += untold as u64 * outcome.size;
+                self.fits(bytes)?;
+                let now = due.peek().is_none() || self.is_little(bytes, &made.room);
+                if now && self.hold(&mut made.room, bytes)?.is_ok() {
+                    made.news.insert(key, outcome);
+                } else {
+                    large.push(key);
+                }
+            }
+            if watches.now() >= deadline {
+                return Ok(Attempt::Later(Duration::ZERO));
+            }
+        }
+        if let Err(kib) = self.hold(&mut made.room, bytes)? {
+            return Ok(Attempt::Room(kib));
+        }
+        for key in large {
+            let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
+                return Ok(Attempt::Later(PAUSE));
+            };
+            made.news.insert(key, outcome);
+            if watches.now() >= deadline {
+                // With the room for all of it from the beginning, they are made once.
+                return Ok(Attempt::Room(self.with_more(bytes)));
+            }
+        }
+        let at = (index(&view), view.revision());
+        drop(view);
+        self.finish(at, &deployment, made)
+    }
+
+    /// What a query comes to in this view; absent when nobody can say now.
+    async fn outcome(
+        &self,
+        key: &Key,
+        deployment: &Arc<str>,
+        view: &Arc<StateView>,
+    ) -> Option<Arc<Outcome>> {
+        let outcome = self.watches.0.queries.outcome_at(key, deployment, view);
+        let outcome = outcome.await;
+        if let Err(problem) = &outcome {
+            tracing::debug!(watch = %self.id, %problem, "watch update delayed");
+        }
+        outcome.ok()
+    }
+
+    /// For how many KiB to wait when there is no room for so many bytes: for more than these, so that
+    /// few attempts are made in vain.
+    fn with_more(&self, bytes: u64) -> u32 {
+        let most = self.watches.0.room_kib / 2;
+        kib_of(bytes).saturating_mul(2).min(most)
+    }
+
+    /// Whether so many bytes of results may be held while others are being evaluated.
+    fn is_little(&self, bytes: u64, held: &Option<OwnedSemaphorePermit>) -> bool {
+        let held = held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let part = self.watches.0.room_kib / EARLY_PART;
+        kib_of(bytes) <= part || kib_of(bytes) as usize <= held
+    }
+
+    /// Ends the watch when a step would have to be larger than any may be.
+    fn fits(&self, bytes: u64) -> Result<(), End> {
+        let most = self.watches.0.limits.step;
+        match bytes > most {
+            true => Err(End::Failed(Box::new(too_large(most)))),
+            false => Ok(()),
+        }
+    }
+
+    /// Everything is there: the step.
+    fn finish(
+        &mut self,
+        (at, revision): (u64, Revision),
+        deployment: &Arc<str>,
+        made: Made,
+    ) -> Result<Attempt, End> {
+        let Made {
+            news,
+            same,
+            mut room,
+        } = made;
+        let inner = &self.watches.0;
+        let mut board = inner.queries.board();
+        // What it watches may be other queries by now.
+        let changes = board.hub.changes(self.id.number, &news);
+        let bytes = changes.iter().map(|told| told.outcome.size).sum();
+        if let Err(kib) = self.hold(&mut room, bytes)? {
+            return Ok(Attempt::Room(kib));
+        }
+        let room = room.and_then(|mut room| room.split(kib_of(bytes) as usize));
+        let room = room.filter(|room| room.num_permits() > 0);
+        let first = board.hub.reached(self.id.number).is_none();
+        board.hub.still(self.id.number, at, &same);
+        let reached = board.hub.settle(self.id.number, at, revision, &news);
+        drop(board);
+        let revision = revision.max(reached);
+        let mut frame = Frame::default();
+        let before = self.deployment.replace(deployment.clone());
+        let reloaded = before.is_some_and(|before| before != *deployment);
+        if reloaded {
+            frame = frame.reload(deployment);
+        }
+        let frame = match (changes.is_empty(), first || reloaded) {
+            (true, false) => return Ok(Attempt::Nothing),
+            (true, true) => frame.and_same(revision),
+            // From what the client was told last: it hears nothing of revisions between that
+            // changed nothing for it.
+            (false, _) => frame.step(self.outbox.told(), revision, &changes),
+        };
+        Ok(Attempt::Step(frame, room))
+    }
+
+    /// Makes `room` large enough for so many bytes of results. When that is not to be had now:
+    /// for how many KiB to wait.
+    fn hold(
+        &self,
+        room: &mut Option<OwnedSemaphorePermit>,
+        bytes: u64,
+    ) -> Result<Result<(), u32>, End> {
+        self.fits(bytes)?;
+        let inner = &self.watches.0;
+        let kib = kib_of(bytes);
+        let has = room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let lacks = kib.saturating_sub(u32::try_from(has).unwrap_or(u32::MAX));
+        if lacks == 0 {
+            return Ok(Ok(()));
+        }
+        let Ok(more) = inner.room.clone().try_acquire_many_owned(lacks) else {
+            return Ok(Err(self.with_more(bytes)));
+        };
+        match room {
+            Some(room) => room.merge(more),
+            None => *room = Some(more),
+        }
+        Ok(Ok(()))
+    }
+}
+
+/// The room that so many bytes take up.
+fn kib_of(bytes: u64) -> u32 {
+    u32::try_from(bytes.div_ceil(1024)).unwrap_or(u32::MAX)
+}
+
+fn too_large(most: u64) -> Problem {
+    Problem::new(
+        413,
+        code::TOO_LARGE,
+        "Too large",
+        format!(
+            "the changed results exceed the limit of {most} bytes for one watch update; watch \
+             fewer queries or paginate them"
+        ),
+    )
+    .setting("FLOWER_LIMIT_WATCH_STEP")
+}

@@ -1,0 +1,257 @@
+//! Drives the build of a deployment while this node leads: has the lane make page after page
+//! until the bundle is active or has failed. What a page does is decided in the engine; where
+//! the build stands is in the state, so that whoever leads next goes on from there.
+
+use std::{sync::Arc, time::Duration};
+
+use flower_api::{
+    Revision,
+    wire::{Problem, code},
+};
+use flower_engine::{
+    deploy::{self, Hopeless, PageEnd},
+    derived::PAGE_ROWS,
+    lane::{Reply, Work},
+};
+use tokio::sync::Notify;
+
+use crate::{
+    consensus::Consensus,
+    env::{Env, Fatal},
+};
+
+use super::route::Router;
+
+/// How long a page may wait for its place, and take.
+const PAGE_LIMIT: Duration = Duration::from_secs(120);
+/// Between two tries of a page that was refused for another reason than its size.
+const RETRY: Duration = Duration::from_millis(250);
+/// Between two looks of a leader for a build that nobody woke it for: whoever deployed may have
+/// gone away, or may never have heard that the deployment was made.
+const LOOK_EVERY: Duration = Duration::from_secs(2);
+/// How much smaller the next page is after one that used up a budget.
+const SMALLER: u64 = 8;
+/// Rows of the first page.
+const FIRST_ROWS: u64 = 250;
+/// A page that took longer is followed by a smaller one, and only one that took less than half
+/// of it by a larger one: mutations wait while a page is made.
+const SHORT: Duration = Duration::from_millis(100);
+/// Slow pages become no smaller than this: on a busy machine even an empty one is slow.
+const LEAST_ROWS: u64 = 32;
+/// Pages of one row that may use up a budget before the build is given up: time is one, and a
+/// busy machine has little of it.
+const HOPELESS: u32 = 3;
+
+/// Drives builds. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Builder {
+    work: Arc<Notify>,
+}
+
+impl Builder {
+    /// Starts the task that drives builds, until the node stops.
+    pub(crate) fn start(env: &Env, consensus: &Consensus, router: &Router) -> Self {
+        let work = Arc::new(Notify::new());
+        let task = Task {
+            env: env.clone(),
+            consensus: consensus.clone(),
+            router: router.clone(),
+            work: work.clone(),
+            pace: Pace::of(Revision::default()),
+        };
+        env.tasks.spawn("builder", task.run());
+        Self { work }
+    }
+
+    /// There is a build to drive: it begins at once.
+    pub(crate) fn wake(&self) {
+        self.work.notify_one();
+    }
+}
+
+struct Task {
+    env: Env,
+    consensus: Consensus,
+    router: Router,
+    work: Arc<Notify>,
+    pace: Pace,
+}
+
+impl Task {
+    async fn run(mut self) -> Result<(), Fatal> {
+        let mut leadership = self.consensus.leadership();
+        let env = self.env.clone();
+        loop {
+            let leads = leadership.borrow_and_update().is_some();
+            if leads && let Some(stand) = self.pending()? {
+                tokio::select! {
+                    biased;
+                    () = env.tasks.stopping() => return Ok(()),
+                    () = self.page(stand) => {}
+                }
+                continue;
+            }
+            tokio::select! {
+                biased;
+                () = env.tasks.stopping() => return Ok(()),
+                changed = leadership.changed() => if changed.is_err() {
+                    env.tasks.stopping().await;
+                    return Ok(());
+                },
+                () = self.work.notified() => {}
+                () = env.sleep(LOOK_EVERY), if leads => {}
+            }
+        }
+    }
+
+    /// Where the build under way stands, when there is one.
+    fn pending(&self) -> Result<Option<Stand>, Fatal> {
+        let pending = deploy::pending(&*self.consensus.view());
+        let pending = pending.map_err(|error| Fatal::new(error.to_string()))?;
+        Ok(pending.map(|build| Stand {
+            since: build.since,
+            done: build.done,
+        }))
+    }
+
+    /// Has one page made, and learns from what became of it.
+    async fn page(&mut self, stand: Stand) {
+        if self.pace.since != stand.since {
+            self.pace = Pace::of(stand.since);
+        }
+        let work = self.pace.work(self.consensus.no_room_to_build().await);
+        let begun = self.env.clock.mono();
+        let deadline = begun + PAGE_LIMIT;
+        match self.router.lead(work, deadline).await {
+            Ok(Reply::Built(end)) => {
+                let moved = !matches!(self.pending(), Ok(Some(now)) if now == stand);
+                self.pace.made(self.env.clock.mono() - begun, moved);
+                match end {
+                    Some(PageEnd::Active) => {
+                        tracing::info!("build finished; the deployment is active")
+                    }
+                    Some(PageEnd::Failed(why)) => tracing::warn!(why, "the build failed"),
+                    Some(PageEnd::Going) | None => {}
+                }
+            }
+            Ok(other) => tracing::error!(?other, "unexpected sequencer reply to a build batch"),
+            Err(problem) if is_budget(&problem) => {
+                tracing::debug!(%problem, "build batch was too large");
+                self.pace.too_large(&problem);
+            }
+            Err(problem) => {
+                tracing::debug!(%problem, "retrying a build batch");
+                self.env.sleep(RETRY).await;
+            }
+        }
+    }
+}
+
+/// Such a problem may be one of the page's size: a smaller page may do.
+fn is_budget(problem: &Problem) -> bool {
+    problem.code == code::BUDGET
+}
+
+/// Where a build stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Stand {
+    /// Revision that began it: no other build has the same.
+    since: Revision,
+    /// Rows that it is past.
+    done: u64,
+}
+
+/// How large pages of a build are: what the last ones could bear.
+#[derive(Debug, PartialEq, Eq)]
+struct Pace {
+    /// Revision that began the build.
+    since: Revision,
+    rows: u64,
+    /// Pages of one row, one after the other, that used up a budget.
+    stuck: u32,
+    /// Why there is no use in going on.
+    hopeless: Option<String>,
+}
+
+impl Pace {
+    /// That of a build whose first page is next.
+    fn of(since: Revision) -> Self {
+        Self {
+            since,
+            rows: FIRST_ROWS,
+            stuck: 0,
+            hopeless: None,
+        }
+    }
+
+    /// The next page, or the end of the build when there is `no_room` for it.
+    fn work(&self, no_room: Option<String>) -> Work {
+        let why = no_room.or_else(|| self.hopeless.clone());
+        let since = self.since;
+        Work::Build {
+            rows: self.rows,
+            hopeless: why.map(|why| Hopeless { since, why }),
+        }
+    }
+
+    /// A page took so long. One that has not `moved` the build only followed what mutations
+    /// wrote meanwhile: smaller ones would never catch up with them.
+    fn made(&mut self, took: Duration, moved: bool) {
+        self.stuck = 0;
+        if moved && took > SHORT {
+            self.rows = (self.rows / 2).max(LEAST_ROWS.min(self.rows));
+        } else if !moved || took < SHORT / 2 {
+            self.rows = (self.rows * 2).min(PAGE_ROWS);
+        }
+    }
+
+    fn too_large(&mut self, problem: &Problem) {
+        if self.rows > 1 {
+            self.rows = (self.rows / SMALLER).max(1);
+            return;
+        }
+        self.stuck += 1;
+        if self.stuck >= HOPELESS {
+            let setting = problem.setting.as_ref();
+            let setting = setting.map_or(String::new(), |name| format!("; raise {name}"));
+            let why = format!(
+                "a single row exceeds the build limits: {}{setting}",
+                problem.detail
+            );
+            self.hopeless = Some(why);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pages_become_as_large_as_they_may_be() {
+        let over = Problem::new(422, code::BUDGET, "Too much", "it read too much")
+            .setting("FLOWER_LIMIT_BUILD_ROWS_READ");
+        let mut pace = Pace::of(Revision(7));
+        for rows in [FIRST_ROWS, 31, 3, 1] {
+            assert_eq!((pace.rows, &pace.hopeless), (rows, &None));
+            pace.too_large(&over);
+        }
+        pace.made(SHORT / 4, true);
+        assert_eq!((pace.rows, pace.stuck), (2, 0));
+        (0..4).for_each(|_| pace.too_large(&over));
+        let why = pace.hopeless.clone().unwrap();
+        let expected = "it read too much; raise FLOWER_LIMIT_BUILD_ROWS_READ";
+        assert!(why.ends_with(expected), "{why}");
+        (0..40).for_each(|_| pace.made(SHORT / 4, true));
+        assert_eq!(pace.rows, PAGE_ROWS);
+        pace.made(SHORT, true);
+        assert_eq!(pace.rows, PAGE_ROWS);
+        pace.made(SHORT * 2, true);
+        assert_eq!(pace.rows, PAGE_ROWS / 2);
+        (0..40).for_each(|_| pace.made(SHORT * 2, true));
+        assert_eq!(pace.rows, LEAST_ROWS);
+        // It stands still: however slow, pages grow until they catch up.
+        (0..2).for_each(|_| pace.made(SHORT * 2, false));
+        assert_eq!(pace.rows, LEAST_ROWS * 4);
+    }
+}

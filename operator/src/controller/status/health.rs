@@ -1,0 +1,451 @@
+//! What the conditions say. Pure.
+
+use flower_api::report::Lifecycle;
+
+use crate::{
+    conditions::{Reason, Type, Wanted},
+    controller::{
+        act::Acted,
+        observe::observed::{AppView, AuthView, ClaimView, NodeView, PodView},
+        plan::{Hold, Step},
+    },
+    crd::FlowerClusterStatus,
+};
+
+use super::{Inputs, risks};
+
+type Said = (bool, Reason, String);
+
+/// All conditions of a cluster that was looked at.
+pub fn conditions(
+    inputs: &Inputs<'_>,
+    status: &FlowerClusterStatus,
+    hold: Option<&Hold>,
+) -> Vec<Wanted> {
+    let mut all = match hold.filter(|_| is_blind(&inputs.observed.auth, status)) {
+        Some(hold) => blind(hold),
+        None => heard(inputs, status, hold),
+    };
+    all.extend(app(inputs).map(|said| (Type::AppDeployed, said)));
+    all.into_iter()
+        .map(|(type_, (status, reason, message))| Wanted {
+            type_,
+            status,
+            reason,
+            message,
+        })
+        .collect()
+}
+
+/// Without tokens no node can be asked: that nothing is heard says nothing of the group then.
+fn is_blind(auth: &AuthView, status: &FlowerClusterStatus) -> bool {
+    let asked = matches!(auth, AuthView::Present(_));
+    !asked && status.groups.iter().any(|group| group.bootstrapped)
+}
+
+/// What is said of a group that cannot be asked; what was known of it stays.
+fn blind(hold: &Hold) -> Vec<(Type, Said)> {
+    let said = |status| (status, hold.reason, hold.message.clone());
+    vec![
+        (Type::Ready, said(false)),
+        (Type::Progressing, said(hold.is_progress())),
+    ]
+}
+
+fn heard(
+    inputs: &Inputs<'_>,
+    status: &FlowerClusterStatus,
+    hold: Option<&Hold>,
+) -> Vec<(Type, Said)> {
+    // These holds explain a missing leader or member better than the generic messages do.
+    let cause = hold.filter(|hold| match hold.reason {
+        Reason::CopiedVolumes => true,
+        Reason::PodRejected => inputs.observed.pod_rejected.is_some(),
+        _ => false,
+    });
+    let mut available = available(inputs, status);
+    let mut degraded = degraded(inputs);
+    if let Some(cause) = cause {
+        degraded = (true, cause.reason, cause.message.clone());
+        if !available.0 {
+            available.2.clone_from(&cause.message);
+        }
+    }
+    let full = risks::full_volumes(inputs).filter(|full| full.writes_refused);
+    let progressing = progressing(inputs, hold);
+    let accepted = match hold.filter(|hold| hold.reason.is_refusal()) {
+        Some(hold) => (false, hold.reason, hold.message.clone()),
+        None => (true, Reason::Valid, "the spec is valid".to_owned()),
+    };
+    let ready = match (available.0, progressing.0, full) {
+        _ if !accepted.0 => (false, Reason::NotAccepted, accepted.2.clone()),
+        (false, ..) => (false, Reason::NotAvailable, available.2.clone()),
+        (.., Some(full)) => (false, Reason::StorageFull, full.message),
+        (_, true, _) => (false, Reason::Progressing, progressing.2.clone()),
+        _ => complete(inputs, hold),
+    };
+    // Whether there is a newer spec is not looked at for one that is refused before it is planned.
+    let planned = accepted.0 || inputs.plan.apply;
+    let stale = planned.then(|| (Type::StaleSpec, stale(hold)));
+    let said = [
+        (Type::Ready, ready),
+        (Type::Accepted, accepted),
+        (Type::Available, available),
+        (Type::Progressing, progressing),
+        (Type::Degraded, degraded),
+        (Type::QuorumAtRisk, quorum(inputs, status)),
+        (Type::StorageAtRisk, storage(inputs)),
+    ];
+    said.into_iter().chain(stale).collect()
+}
+
+/// Whether all replicas are there when nothing is done: a pause, or another hold, can be in the
+/// middle of a change.
+fn complete(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
+    let wanted = inputs.cluster.replicas;
+    let voters = inputs.view.map_or(0, |view| view.voters().len());
+    let pods = &inputs.observed.pods;
+    let serve = (0..wanted)
+        .filter(|ordinal| pods.get(ordinal).is_some_and(PodView::serves))
+        .count();
+    if voters != wanted as usize || serve < wanted as usize {
+        let why = hold.map_or(String::new(), |hold| format!(": {}", hold.message));
+        let message =
+            format!("{voters} of {wanted} replicas are voters and {serve} are ready{why}");
+        return (false, Reason::Progressing, message);
+    }
+    let pause = match inputs.cluster.paused {
+        true => "; spec.paused is true, so spec changes are not applied",
+        false => "",
+    };
+    let message = format!("{serve} of {wanted} replicas are ready{pause}");
+    (true, Reason::Healthy, message)
+}
+
+fn available(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
+    let bootstrapped = status.groups.iter().any(|group| group.bootstrapped);
+    match inputs.view {
+        Some(view) if view.formed => (
+            true,
+            Reason::LeaderElected,
+            format!(
+                "{} is the leader",
+                status.leaders.as_deref().unwrap_or("a member")
+            ),
+        ),
+        Some(_) => (
+            false,
+            Reason::Forming,
+            "the cluster accepts mutations once all replicas have joined".to_owned(),
+        ),
+        None if bootstrapped => (false, Reason::NoLeader, "no leader has a quorum".to_owned()),
+        None => (
+            false,
+            Reason::NotBootstrapped,
+            "the first member is being created".to_owned(),
+        ),
+    }
+}
+
+fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
+    let reason = match &inputs.plan.step {
+        Step::None => None,
+        Step::SaveIdentity { .. }
+        | Step::Adopt { .. }
+        | Step::SaveFork { .. }
+        | Step::Fork { .. }
+        | Step::Bootstrap { .. }
+        | Step::MarkFormed => Some(Reason::Bootstrapping),
+        Step::SaveRecovery { .. } => Some(Reason::Replacing),
+        Step::AddLearner { .. } | Step::Promote { .. } => Some(Reason::CatchingUp),
+        // The group is told a new spec before anything else is done for it.
+        Step::NoteGeneration | Step::Transfer { .. } | Step::RestartPod { .. } => {
+            Some(Reason::RollingOut)
+        }
+        Step::Remove { .. } | Step::DeleteClaim { .. } => Some(Reason::Scaling),
+        Step::Deploy { .. } | Step::ReleaseApp => Some(Reason::Deploying),
+    };
+    match (reason, hold) {
+        (_, Some(hold)) if hold.reason == Reason::PodRejected => {
+            (true, hold.reason, hold.message.clone())
+        }
+        (Some(reason), _) => (true, reason, inputs.plan.step.to_string()),
+        (None, Some(hold)) if hold.is_progress() => (true, hold.reason, hold.message.clone()),
+        (None, Some(hold)) => (false, hold.reason, hold.message.clone()),
+        (None, None) => (
+            false,
+            Reason::AsDesired,
+            "the cluster matches the spec".to_owned(),
+        ),
+    }
+}
+
+fn degraded(inputs: &Inputs<'_>) -> Said {
+    if let Some(full) = risks::full_volumes(inputs) {
+        return (true, Reason::StorageFull, full.message);
+    }
+    let cluster = inputs.cluster;
+    let known = inputs.observed.group(cluster.group);
+    let bootstrapped = known.is_some_and(|group| group.bootstrapped);
+    for ordinal in 0..cluster.replicas {
+        let pod = cluster.name.pod(cluster.group, ordinal);
+        let Some(view) = inputs.observed.pods.get(&ordinal) else {
+            return (
+                true,
+                Reason::MemberMissing,
+                format!("pod {pod} does not exist"),
+            );
+        };
+        match inputs.observed.nodes.get(&ordinal) {
+            None => {
+                let claim = inputs.observed.claims.get(&ordinal);
+                let why = does_not_run(view, claim, &cluster.name.claim(cluster.group, ordinal));
+                return (
+                    true,
+                    Reason::MemberMissing,
+                    format!("pod {pod} is not running: {why}"),
+                );
+            }
+            Some(NodeView::Unreachable { why }) => {
+                return (
+                    true,
+                    Reason::MemberUnreachable,
+                    format!("pod {pod} is not responding: {why}"),
+                );
+            }
+            Some(NodeView::Reported(report)) if report.identity.lifecycle == Lifecycle::Broken => {
+                let why = report
+                    .identity
+                    .broken
+                    .as_deref()
+                    .unwrap_or("no reason given");
+                return (
+                    true,
+                    Reason::MemberBroken,
+                    format!("pod {pod} cannot use its data: {why}"),
+                );
+            }
+            Some(NodeView::Reported(report))
+                if bootstrapped && report.identity.lifecycle != Lifecycle::Member =>
+            {
+                return (
+                    true,
+                    Reason::MemberMissing,
+                    format!("pod {pod} has not joined the group yet"),
+                );
+            }
+            Some(NodeView::Reported(_)) => {}
+        }
+    }
+    (
+        false,
+        Reason::AllMembersHealthy,
+        "all members are responding".to_owned(),
+    )
+}
+
+/// Why a pod that is there does not run. A claim that nothing serves is named: its own events
+/// say why, and nothing else of the cluster does.
+fn does_not_run(pod: &PodView, claim: Option<&ClaimView>, name: &str) -> String {
+    if let Some(node) = claim.and_then(|claim| claim.gone_with.as_deref()) {
+        return format!("its volume was on node {node}, which no longer exists");
+    }
+    let why = pod.waiting.as_deref().unwrap_or("it has not started");
+    match claim {
+        Some(claim) if claim.volume.is_none() && !claim.terminating => format!(
+            "{why}; its claim {name} is not bound (see `kubectl describe pvc {name}`); if spec.storage cannot be provisioned, change its size or class, then delete the unbound claim and its pod"
+        ),
+        _ => why.to_owned(),
+    }
+}
+
+fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
+    let Some(view) = inputs.view else {
+        let lost = status.groups.iter().any(|group| group.bootstrapped);
+        return if lost {
+            (
+                true,
+                Reason::QuorumLost,
+                "a majority of the voters is unavailable".to_owned(),
+            )
+        } else {
+            (
+                false,
+                Reason::NotBootstrapped,
+                "the group does not exist yet".to_owned(),
+            )
+        };
+    };
+    let voters = view.voters();
+    let good = voters.iter().filter(|id| view.caught_up(**id)).count();
+    let majority = voters.len() / 2 + 1;
+    if good > majority
+        && let Some(warning) = risks::colocated_voters(inputs)
+    {
+        return (true, Reason::VotersColocated, warning);
+    }
+    match voters.len() {
+        1 => (
+            false,
+            Reason::SingleReplica,
+            "the cluster has a single replica and is unavailable whenever that replica is down"
+                .to_owned(),
+        ),
+        count if good <= majority => (
+            true,
+            Reason::NoFailureTolerated,
+            format!("{good} of {count} voters are healthy; one more failure loses the quorum"),
+        ),
+        count => (
+            false,
+            Reason::QuorumSafe,
+            format!("{good} of {count} voters are healthy"),
+        ),
+    }
+}
+
+fn storage(inputs: &Inputs<'_>) -> Said {
+    if let Some(full) = risks::full_volumes(inputs) {
+        return (true, Reason::SpaceLow, full.message);
+    }
+    let low: Vec<String> = inputs
+        .observed
+        .reports()
+        .filter(|(_, report)| {
+            report.disk.capacity_bytes > 0
+                && report.disk.free_bytes < report.disk.reserve_bytes.saturating_mul(2)
+        })
+        .map(|(ordinal, _)| inputs.cluster.name.pod(inputs.cluster.group, ordinal))
+        .collect();
+    if low.is_empty() {
+        return (
+            false,
+            Reason::SpaceLeft,
+            "all volumes have enough free space".to_owned(),
+        );
+    }
+    (
+        true,
+        Reason::SpaceLow,
+        format!(
+            "free space on {} is below twice the reserve; raise spec.storage.size or delete rows now, because below the reserve all mutations are refused, including deletes",
+            low.join(", ")
+        ),
+    )
+}
+
+fn stale(hold: Option<&Hold>) -> Said {
+    match hold {
+        Some(hold) if hold.reason == Reason::NewerSpecSeen => {
+            (true, Reason::NewerSpecSeen, hold.message.clone())
+        }
+        _ => (
+            false,
+            Reason::Current,
+            "no member has seen a newer generation of this FlowerCluster".to_owned(),
+        ),
+    }
+}
+
+/// What is said of the application. Without a leader nothing more can be said of the bundle that
+/// the status speaks of: that stays.
+fn app(inputs: &Inputs<'_>) -> Option<Said> {
+    let (hash, refused) = match &inputs.observed.app {
+        AppView::Unmanaged => return None,
+        AppView::Unusable { reason, message } => return Some((false, *reason, message.clone())),
+        AppView::Bundle { hash, refused } => (hash, refused),
+    };
+    let before = inputs.observed.status.app.as_ref();
+    let known = before.and_then(|app| app.wanted_hash.as_ref()) == Some(hash);
+    if inputs.view.is_none() && known {
+        return None;
+    }
+    let short = hash.get(..12).unwrap_or(hash);
+    let view = inputs.view.filter(|view| view.formed);
+    let build = view.and_then(|view| view.build.as_ref());
+    let said = match (view, refused, build.filter(|build| build.hash == *hash)) {
+        (Some(view), ..) if view.deployment.as_ref() == Some(hash) => {
+            (true, Reason::Deployed, format!("bundle {short} is active"))
+        }
+        (_, Some(why), _) => (
+            false,
+            Reason::BundleRefused,
+            format!("the bundle was rejected and the active application is unchanged: {why}"),
+        ),
+        (_, None, Some(build)) => (false, Reason::Building, build.to_string()),
+        (Some(_), None, None) => {
+            let message = match put_off(inputs) {
+                Some(why) => format!("deployment of bundle {short} will be retried: {why}"),
+                None => format!("bundle {short} is being deployed"),
+            };
+            (false, Reason::Deploying, message)
+        }
+        (None, None, None) => (
+            false,
+            Reason::Deploying,
+            format!("bundle {short} will be deployed once the group has formed and has a leader"),
+        ),
+    };
+    Some(said)
+}
+
+/// Why the group did not take the bundle: in this pass, or a moment ago.
+fn put_off<'a>(inputs: &Inputs<'a>) -> Option<&'a str> {
+    match (&inputs.plan.step, inputs.acted) {
+        (Step::Deploy { .. }, Acted::Held(hold)) if hold.reason == Reason::NodeRefused => {
+            Some(&hold.message)
+        }
+        _ => inputs.observed.put_off.as_deref(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crd::status::GroupStatus;
+
+    #[test]
+    fn a_claim_that_nothing_serves_is_named() {
+        let pod = PodView {
+            waiting: Some("Unschedulable".to_owned()),
+            ..PodView::default()
+        };
+        let claim = |volume: Option<&str>, gone: Option<&str>| ClaimView {
+            volume: volume.map(str::to_owned),
+            gone_with: gone.map(str::to_owned),
+            ..ClaimView::default()
+        };
+        let said = |claim: Option<ClaimView>| does_not_run(&pod, claim.as_ref(), "data-x-g0-1");
+        let pending = said(Some(claim(None, None)));
+        assert!(pending.starts_with("Unschedulable; its claim data-x-g0-1 "));
+        assert!(pending.contains("kubectl describe pvc data-x-g0-1"));
+        assert_eq!(said(Some(claim(Some("pv"), None))), "Unschedulable");
+        assert_eq!(said(None), "Unschedulable");
+        assert!(said(Some(claim(Some("pv"), Some("node-2")))).contains("node-2"));
+    }
+
+    #[test]
+    fn a_group_that_cannot_be_asked_keeps_what_was_known_of_it() {
+        let formed = |bootstrapped| FlowerClusterStatus {
+            groups: vec![GroupStatus {
+                bootstrapped,
+                ..GroupStatus::default()
+            }],
+            ..FlowerClusterStatus::default()
+        };
+        for (auth, bootstrapped, expected) in [
+            (AuthView::Invalid("why".to_owned()), true, true),
+            (AuthView::Missing, true, true),
+            (AuthView::Unaccepted, true, true),
+            (AuthView::Missing, false, false),
+            (AuthView::Present(Vec::new()), true, false),
+        ] {
+            assert_eq!(is_blind(&auth, &formed(bootstrapped)), expected);
+        }
+        let said = blind(&Hold::new(Reason::AuthSecretInvalid, "no token"));
+        let expected = [(Type::Ready, false), (Type::Progressing, true)];
+        let types: Vec<(Type, bool)> = said.iter().map(|(type_, one)| (*type_, one.0)).collect();
+        assert_eq!(types, expected);
+        assert!(said.iter().all(|(_, one)| one.2 == "no token"));
+    }
+}

@@ -1,0 +1,77 @@
+//! What can be said of a cluster whose spec is refused: the one that runs, as it was made. Pure.
+
+use k8s_openapi::api::apps::v1::StatefulSet;
+
+use crate::{
+    controller::{
+        observe::observed::{AuthView, Observed},
+        plan::{Hold, Plan, Requeue, Step},
+        validate::{Refusal, ValidatedCluster, mounted_secret, validate},
+    },
+    crd::{
+        FlowerCluster, FlowerClusterSpec, FlowerClusterStatus, pod::is_object_name, settings::Auth,
+    },
+};
+
+/// As much of the object as is needed to find what runs. What pods are made from is left at its
+/// defaults, since the fault may be there: nothing may be built from this. Nothing comes of a
+/// name that no cluster can have.
+pub fn readable(object: &FlowerCluster) -> Option<ValidatedCluster> {
+    let spec = &object.spec;
+    let mut found = object.clone();
+    found.spec = FlowerClusterSpec {
+        app: spec
+            .app
+            .clone()
+            .filter(|app| is_object_name(&app.bundle.config_map_key_ref.name)),
+        auth: Auth {
+            secret_name: spec
+                .auth
+                .secret_name
+                .clone()
+                .filter(|name| is_object_name(name)),
+        },
+        monitoring: spec.monitoring.clone(),
+        volume_claims: spec.volume_claims.clone(),
+        ..FlowerClusterSpec::default()
+    };
+    validate(&found, "").ok()
+}
+
+/// The cluster as it was made before the spec was refused: with the Secret that its pods hold,
+/// and as many members as there are, not as many as are asked for.
+pub fn as_made(
+    mut cluster: ValidatedCluster,
+    status: &FlowerClusterStatus,
+    live: Option<&StatefulSet>,
+) -> ValidatedCluster {
+    if let Some(secret) = live.and_then(mounted_secret) {
+        cluster.auth_secret.clone_from(secret);
+    }
+    let pods = live.and_then(|set| set.spec.as_ref()?.replicas);
+    let voters = status.group(cluster.group).map(|group| group.voters);
+    let members = pods.or(voters).and_then(|count| u32::try_from(count).ok());
+    cluster.replicas = members.unwrap_or(cluster.replicas);
+    cluster
+}
+
+/// Whether there is a cluster, and a way to ask it. Of one that was never made nothing is to be
+/// told but the refusal, least of all that its quorum is lost.
+pub fn can_be_told(cluster: &ValidatedCluster, observed: &Observed) -> bool {
+    let known = observed.group(cluster.group);
+    let made = observed.statefulset.is_some() || known.is_some_and(|group| group.bootstrapped);
+    made && matches!(observed.auth, AuthView::Present(_))
+}
+
+/// To do nothing, and why.
+pub fn plan(cluster: &ValidatedCluster, refusal: &Refusal) -> Plan {
+    Plan {
+        group: cluster.group,
+        statefulset_replicas: cluster.replicas,
+        step: Step::None,
+        hold: Some(Hold::new(refusal.reason, refusal.message.clone())),
+        apply: false,
+        configuration: None,
+        requeue: Requeue::Soon,
+    }
+}

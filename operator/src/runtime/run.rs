@@ -1,0 +1,278 @@
+//! The process: client, health server, CRD, Lease, controller; and its end. Everything that
+//! is spawned is joined, and any task that ends ends the process: a replica that looks alive
+//! and does nothing is worse than none.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Context, bail};
+use clap::Args;
+use futures::future::join_all;
+use k8s_controller::LeaderElection;
+use kube::{Api, Client, Config, api::ListParams, client::ClientBuilder};
+use parking_lot::Mutex;
+
+use tokio_util::sync::CancellationToken;
+use tower::timeout::TimeoutLayer;
+
+use crate::{
+    admin::HttpConnect,
+    backoff::Backoff,
+    context::{Ctx, Settings},
+    controller,
+    crd::FlowerCluster,
+    events::Events,
+    metrics::Metrics,
+};
+
+use super::web::{self, Health};
+
+/// Passes that are running may finish for so long after SIGTERM.
+const DRAIN: Duration = Duration::from_secs(15);
+/// The API server is given up when it has sent nothing for so long: a little longer than a watch
+/// lasts, which may have nothing to tell.
+const SILENCE: Duration = Duration::from_secs(300);
+/// An answer of the API server must have begun after so long: a little longer than the server
+/// itself works on a request (its `--request-timeout`, 1 minute). A watch begins at once.
+const ANSWER: Duration = Duration::from_secs(65);
+/// Pause between two looks whether the API server answers.
+const PROBE: Duration = Duration::from_secs(30);
+
+/// Settings of `flower-operator run`.
+#[derive(Debug, Clone, Args)]
+pub struct RunArgs {
+    /// Namespaces to watch, separated by commas; all when empty.
+    #[arg(long, env = "FLOWER_OPERATOR_WATCH_NAMESPACES", value_delimiter = ',')]
+    pub watch_namespaces: Vec<String>,
+    /// Namespace of the leader election Lease, normally the operator's own.
+    #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
+    pub namespace: String,
+    /// Name of the leader election Lease.
+    #[arg(long, env = "FLOWER_OPERATOR_LEASE", default_value = "flower-operator")]
+    pub lease: String,
+    /// Leader election identity; must be unique per replica.
+    #[arg(long, env = "POD_NAME", default_value = "flower-operator")]
+    pub identity: String,
+    /// Default database image for new clusters without spec.image.
+    #[arg(long, env = "FLOWER_OPERATOR_NODE_IMAGE", default_value_t = Settings::default().default_image)]
+    pub node_image: String,
+    /// Listen address for probes and metrics. The default accepts IPv4 and IPv6.
+    #[arg(long, env = "FLOWER_OPERATOR_LISTEN", default_value = "[::]:8080")]
+    pub listen: String,
+    /// Comma-separated KEY=VALUE labels for every PodMonitor that the operator creates.
+    #[arg(long, env = "FLOWER_OPERATOR_POD_MONITOR_LABELS", value_delimiter = ',', value_parser = label)]
+    pub pod_monitor_labels: Vec<(String, String)>,
+}
+
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
+    Ok((key.to_owned(), value.to_owned()))
+}
+
+/// Runs until SIGTERM, or until the Lease is lost.
+///
+/// # Errors
+/// When the process cannot start, or ends for another reason than SIGTERM.
+pub async fn run(args: RunArgs) -> anyhow::Result<()> {
+    #[cfg(feature = "failpoints")]
+    crate::failpoint::check().map_err(anyhow::Error::msg)?;
+    let client = client().await?;
+    let ctx = Arc::new(context(&args, client.clone())?);
+    let health = Arc::new(Health::default());
+    let stop = CancellationToken::new();
+    let listener = super::listen::bind(&args.listen)
+        .await
+        .with_context(|| format!("cannot listen on {} (--listen)", args.listen))?;
+    let web = tokio::spawn(web::serve(
+        listener,
+        Arc::clone(&ctx),
+        Arc::clone(&health),
+        CancellationToken::new(),
+    ));
+    let election =
+        LeaderElection::new(client.clone(), &args.namespace, &args.lease, &args.identity);
+    let work = lead(&args, &ctx, &health, &stop, &election);
+    let ended = tokio::select! {
+        ended = work => ended,
+        ended = web => match ended {
+            Ok(()) => Err(anyhow::anyhow!("the health server stopped unexpectedly")),
+            Err(error) => Err(error).context("the health server failed"),
+        },
+        () = terminated(stop.clone()) => {
+            // Passes that were running had `DRAIN` to finish.
+            election.release().await;
+            Ok(())
+        }
+    };
+    ctx.metrics.leader(false);
+    ended
+}
+
+/// A client of the API server, none of whose requests waits for ever.
+async fn client() -> anyhow::Result<Client> {
+    let config = Config::infer().await.context(
+        "cannot find the API server; run in a pod with a service account or set KUBECONFIG",
+    )?;
+    patient(config).context("cannot create the Kubernetes client")
+}
+
+/// A client that waits for answers, but not for a server that is gone without a word.
+fn patient(mut config: Config) -> kube::Result<Client> {
+    config.read_timeout = Some(SILENCE);
+    // Counted from the request on, and not from the one before.
+    config.reset_reader_on_write = true;
+    // The next pass tries again, by what it sees then: an eviction that was refused is not to
+    // be repeated on an old plan.
+    config.default_retry = false;
+    let client = ClientBuilder::try_from(config)?;
+    Ok(client.with_layer(&TimeoutLayer::new(ANSWER)).build())
+}
+
+fn context(args: &RunArgs, client: Client) -> anyhow::Result<Ctx> {
+    Ok(Ctx {
+        events: Events::new(client.clone(), Some(args.identity.clone())),
+        connect: Arc::new(HttpConnect::default()),
+        metrics: Metrics::new()?,
+        settings: Settings {
+            default_image: args.node_image.clone(),
+            pod_monitor_labels: args.pod_monitor_labels.clone(),
+            ..Settings::default()
+        },
+        backoff: Backoff::default(),
+        refused: Mutex::default(),
+        put_off: Mutex::default(),
+        pod_monitors: Mutex::default(),
+        now: k8s_openapi::jiff::Timestamp::now,
+        client,
+    })
+}
+
+/// Waits for the CRD and the Lease, then runs the controllers; ends when the Lease is lost.
+async fn lead(
+    args: &RunArgs,
+    ctx: &Arc<Ctx>,
+    health: &Arc<Health>,
+    stop: &CancellationToken,
+    election: &LeaderElection,
+) -> anyhow::Result<()> {
+    let namespaces = namespaces(args);
+    wait_for_crd(&ctx.client, &namespaces, health).await;
+    health.standby();
+    let work = async {
+        ctx.metrics.leader(true);
+        health.alive();
+        tracing::info!(identity = %args.identity, "acquired the lease");
+        let controllers = join_all(namespaces.iter().map(|namespace| {
+            controller::run(
+                Arc::clone(ctx),
+                namespace.clone(),
+                Arc::clone(health),
+                stop.clone(),
+            )
+        }));
+        tokio::select! {
+            _ = controllers => {}
+            () = probe(&ctx.client, &namespaces, health) => {}
+        }
+    };
+    match election.with_lease(work).await {
+        // The controllers drained after SIGTERM.
+        Some(()) if stop.is_cancelled() => Ok(()),
+        Some(()) => bail!("the controllers stopped unexpectedly"),
+        // Another replica leads; nothing of this process may act any longer.
+        None => bail!("the lease was lost"),
+    }
+}
+
+fn namespaces(args: &RunArgs) -> Vec<Option<String>> {
+    let named: Vec<Option<String>> = args
+        .watch_namespaces
+        .iter()
+        .map(|one| one.trim())
+        .filter(|one| !one.is_empty())
+        .map(|one| Some(one.to_owned()))
+        .collect();
+    if named.is_empty() { vec![None] } else { named }
+}
+
+fn clusters(client: &Client, namespace: Option<&str>) -> Api<FlowerCluster> {
+    match namespace {
+        Some(namespace) => Api::namespaced(client.clone(), namespace),
+        None => Api::all(client.clone()),
+    }
+}
+
+/// Lists one FlowerCluster until that works: it needs the CRD, and the right to read.
+async fn wait_for_crd(client: &Client, namespaces: &[Option<String>], health: &Health) {
+    let first = namespaces.first().cloned().flatten();
+    let api = clusters(client, first.as_deref());
+    let one = ListParams::default().limit(1);
+    // Not the objects themselves: one that cannot be read is a matter of its own passes.
+    while let Err(error) = api.list_metadata(&one).await {
+        let why = match &error {
+            kube::Error::Api(status) if status.is_not_found() => {
+                "the FlowerCluster CRD is not installed: install the chart flower-crds".to_owned()
+            }
+            other => format!("FlowerClusters cannot be listed: {other}"),
+        };
+        tracing::warn!("{why}");
+        health.no_crd(why);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+    }
+}
+
+/// Asks the API server now and then, so that `/readyz` tells a silent one even when there is
+/// no FlowerCluster whose passes would.
+async fn probe(client: &Client, namespaces: &[Option<String>], health: &Health) {
+    let first = namespaces.first().cloned().flatten();
+    let api = clusters(client, first.as_deref());
+    loop {
+        tokio::time::sleep(PROBE).await;
+        let params = ListParams::default().limit(1);
+        let asked = api.list_metadata(&params);
+        match tokio::time::timeout(PROBE, asked).await {
+            Ok(Ok(_)) => health.alive(),
+            Ok(Err(error)) => tracing::warn!(%error, "the API server health check failed"),
+            Err(_) => tracing::warn!("the API server health check timed out"),
+        }
+    }
+}
+
+/// Ends `DRAIN` after SIGTERM or SIGINT, having told everybody to stop.
+async fn terminated(stop: CancellationToken) {
+    let mut term = match tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate()) {
+        Ok(term) => term,
+        Err(error) => {
+            tracing::error!(%error, "cannot install the SIGTERM handler");
+            return std::future::pending().await;
+        }
+    };
+    tokio::select! {
+        _ = term.recv() => {}
+        _ = tokio::signal::ctrl_c() => {}
+    }
+    tracing::info!("stopping");
+    stop.cancel();
+    tokio::time::sleep(DRAIN).await;
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::{net::TcpListener, time::Instant};
+
+    use super::*;
+
+    /// As behind a load balancer whose API server has vanished: connections open, and no more.
+    #[tokio::test(start_paused = true)]
+    async fn a_server_that_does_not_answer_is_given_up_before_one_that_sends_nothing() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("listens");
+        let address = listener.local_addr().expect("has an address");
+        let mut config = Config::new(format!("http://{address}").parse().expect("a URI"));
+        config.connect_timeout = None;
+        let client = patient(config).expect("makes a client");
+        let started = Instant::now();
+        let asked = clusters(&client, None).list(&ListParams::default()).await;
+        assert!(matches!(asked, Err(kube::Error::Service(_))), "{asked:?}");
+        assert!(started.elapsed() >= ANSWER);
+        assert!(started.elapsed() < SILENCE);
+    }
+}
