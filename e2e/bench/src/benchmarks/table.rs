@@ -1,0 +1,200 @@
+//! Flower, PostgreSQL and etcd side by side.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
+
+use super::failover;
+use crate::host::usage;
+use crate::load::Load;
+use crate::options::{Options, spelling};
+use crate::report::{Metric, Samples, Values};
+use crate::systems::{Group, System};
+use crate::workload::Operation;
+
+/// The keys that cached reads choose among.
+const CACHED_KEYS: u32 = 1_000;
+
+/// A workload of the table.
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+pub enum Row {
+    /// Memory and wake-ups of an empty group
+    Idle,
+    /// Writes from 64 clients, and their p99
+    Write,
+    /// Writes from 256 clients
+    #[value(name = "write-256")]
+    Write256,
+    /// Writes from one client
+    #[value(name = "write-1")]
+    Write1,
+    /// Writes through a follower
+    WriteFollower,
+    /// Writes to one key
+    WriteHot,
+    /// Local reads that miss the query cache
+    ReadMiss,
+    /// Local reads that hit the query cache
+    ReadHit,
+    /// Linearizable reads on a follower
+    ReadFresh,
+    /// The write gap after SIGKILL of the leader
+    Failover,
+}
+
+impl Row {
+    /// The load of a throughput row, on a table of `keys` keys.
+    pub fn load(self, keys: u32) -> Option<Load> {
+        let write = Load::new(Operation::Write, keys);
+        Some(match self {
+            Self::Write => write,
+            Self::Write256 => Load {
+                clients: 256,
+                ..write
+            },
+            Self::Write1 => Load {
+                clients: 1,
+                ..write
+            },
+            Self::WriteFollower => Load {
+                follower: true,
+                ..write
+            },
+            Self::WriteHot => Load { keys: 1, ..write },
+            Self::ReadMiss => Load::new(Operation::Read, keys),
+            Self::ReadHit => Load::new(Operation::CachedRead, CACHED_KEYS),
+            Self::ReadFresh => Load {
+                follower: true,
+                ..Load::new(Operation::FreshRead, keys)
+            },
+            Self::Idle | Self::Failover => return None,
+        })
+    }
+
+    fn includes(self, system: System) -> bool {
+        match system {
+            System::Flower | System::Etcd => true,
+            System::Postgres => {
+                !matches!(self, Self::WriteFollower | Self::ReadFresh | Self::Failover)
+            }
+            System::Echo => self == Self::ReadHit,
+            System::Redis => false,
+        }
+    }
+}
+
+/// Runs the selected rows.
+pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    let mut rows = Row::value_variants().to_vec();
+    rows.retain(|row| options.rows.is_empty() || options.rows.contains(row));
+    let mut groups = Vec::new();
+    for system in &options.systems {
+        if rows.iter().any(|row| row.includes(*system)) {
+            let group = Group::start(*system, options).await?;
+            let pids: Vec<_> = group.processes.iter().map(|process| process.id()).collect();
+            eprintln!("  started {}, process ids {pids:?}", system.name());
+            groups.push(group);
+        }
+    }
+    ensure!(
+        !groups.is_empty(),
+        "none of the selected systems runs the selected rows"
+    );
+    if rows[0] == Row::Idle {
+        rows.remove(0);
+        compare_idle(options, &groups, samples).await?;
+    }
+    if rows.is_empty() {
+        return Ok(());
+    }
+    let keys = options.size(100_000, 10_000);
+    eprintln!("  loading {keys} keys");
+    for group in &groups {
+        group.fill(keys).await?;
+    }
+    usage::settle().await;
+    groups.iter().for_each(|group| group.set_paused(true));
+    for row in rows {
+        compare(options, &mut groups, row, keys, samples).await?;
+    }
+    Ok(())
+}
+
+async fn compare(
+    options: &Options,
+    groups: &mut [Group],
+    row: Row,
+    keys: u32,
+    samples: &mut Samples,
+) -> Result<()> {
+    let mut turns = Vec::new();
+    for (index, group) in groups
+        .iter()
+        .enumerate()
+        .filter(|(_, group)| row.includes(group.system))
+    {
+        let count = if group.system.has_protocols() {
+            options.protocols.len()
+        } else {
+            1
+        };
+        turns.extend(
+            options.protocols[..count]
+                .iter()
+                .map(|protocol| (index, *protocol)),
+        );
+    }
+    for _ in 0..options.rounds() {
+        for (index, protocol) in &turns {
+            let group = &mut groups[*index];
+            let (case, label) = (spelling(&row), group.system.label(*protocol));
+            group.set_paused(false);
+            let values = match row.load(keys) {
+                Some(load) => load.measure(group, *protocol, options.duration()).await,
+                None => failover::measure(group, *protocol, keys).await,
+            };
+            samples.add(
+                &case,
+                &label,
+                values.with_context(|| format!("{case} on {label}"))?,
+            );
+            usage::settle().await;
+            group.set_paused(true);
+        }
+        turns.reverse();
+    }
+    Ok(())
+}
+
+/// Idle groups do not compete for the CPU, so they are measured at the same time.
+async fn compare_idle(options: &Options, groups: &[Group], samples: &mut Samples) -> Result<()> {
+    let groups = groups
+        .iter()
+        .filter(|group| Row::Idle.includes(group.system));
+    tokio::time::sleep(options.duration()).await;
+    for _ in 0..options.rounds() {
+        let all = groups.clone().map(|group| idle(group, options.duration()));
+        for (group, values) in groups
+            .clone()
+            .zip(futures::future::try_join_all(all).await?)
+        {
+            samples.add(&spelling(&Row::Idle), group.system.name(), values);
+        }
+    }
+    Ok(())
+}
+
+/// Wake-ups and resident memory, averaged over the nodes.
+pub async fn idle(group: &Group, duration: Duration) -> Result<Values> {
+    let wakeups = usage::wakeups(&group.processes, duration).await?;
+    let resident = group
+        .processes
+        .iter()
+        .map(usage::resident_mib)
+        .sum::<Result<f64>>()?;
+    Ok(Values::from([
+        (Metric::WakeupsPerSecond, wakeups),
+        (Metric::ResidentMib, resident / group.processes.len() as f64),
+    ]))
+}

@@ -1,0 +1,151 @@
+//! Minimal HTTP clients. The driver shares the CPU with the servers, so it avoids pools and timers.
+
+mod http1;
+pub mod http2;
+pub mod metrics;
+pub mod socket;
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
+
+use socket::Socket;
+
+/// Clients that share one HTTP/2 connection, for Flower and etcd alike.
+const STREAMS_PER_CONNECTION: usize = 16;
+
+/// An HTTP version.
+#[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
+pub enum Protocol {
+    /// HTTP/1.1
+    #[value(alias = "h1")]
+    Http1,
+    /// HTTP/2 without TLS
+    #[value(alias = "h2")]
+    H2c,
+}
+
+/// The constant part of a request, formatted once for both protocols.
+pub struct Route {
+    head: String,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+}
+
+impl Route {
+    /// A route on a loopback server.
+    pub fn new(method: Method, path: &str, fields: &[(&'static str, &'static str)]) -> Self {
+        let mut head = format!("{method} {path} HTTP/1.1\r\nhost: 127.0.0.1\r\n");
+        let mut headers = HeaderMap::new();
+        for (name, value) in fields {
+            head += &format!("{name}: {value}\r\n");
+            headers.insert(*name, HeaderValue::from_static(value));
+        }
+        let uri = format!("http://127.0.0.1{path}")
+            .parse()
+            .expect("a valid path");
+        Self {
+            head,
+            method,
+            uri,
+            headers,
+        }
+    }
+}
+
+/// A client with one request in flight.
+pub enum Http {
+    /// A connection of its own.
+    Http1(Socket),
+    /// A share of a connection.
+    H2c(http2::Connection),
+}
+
+impl Http {
+    /// Opens a connection.
+    pub async fn connect(port: u16, protocol: Protocol) -> Result<Self> {
+        Ok(match protocol {
+            Protocol::Http1 => Self::Http1(Socket::connect(port).await?),
+            Protocol::H2c => Self::H2c(http2::Connection::open(port).await?),
+        })
+    }
+
+    /// Connects `count` clients.
+    pub async fn connect_many(port: u16, protocol: Protocol, count: usize) -> Result<Vec<Self>> {
+        let mut clients = Vec::new();
+        for index in 0..count {
+            clients.push(match clients.last() {
+                Some(Self::H2c(shared)) if index % STREAMS_PER_CONNECTION != 0 => {
+                    Self::H2c(shared.clone())
+                }
+                _ => Self::connect(port, protocol).await?,
+            });
+        }
+        Ok(clients)
+    }
+
+    /// Sends a request with an optional idempotency key. Returns the body of a successful response.
+    pub async fn send(&mut self, route: &Route, key: Option<&str>, body: Bytes) -> Result<Bytes> {
+        let (status, body) = match self {
+            Self::Http1(socket) => http1::send(socket, route, key, &body).await?,
+            Self::H2c(connection) => connection.send(route, key, body).await?,
+        };
+        ensure!(
+            StatusCode::is_success(&status),
+            "{} returned {status}: {}",
+            route.uri.path(),
+            String::from_utf8_lossy(&body)
+        );
+        Ok(body)
+    }
+}
+
+/// Sends one request on a new connection.
+pub async fn once(port: u16, method: Method, path: &str, body: String) -> Result<Bytes> {
+    let route = Route::new(method, path, &[("content-type", "application/json")]);
+    let mut client = Http::connect(port, Protocol::Http1).await?;
+    tokio::time::timeout(crate::host::TIMEOUT, client.send(&route, None, body.into())).await?
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::{Router, body::Body, routing::post};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn both_protocols_read_whole_bodies_and_report_errors() -> Result<()> {
+        let twice = async |body: Bytes| {
+            Body::from_stream(futures::stream::iter([body.clone(), body].map(anyhow::Ok)))
+        };
+        let router = Router::new()
+            .route("/sized", post(async |body: Bytes| body))
+            .route("/chunked", post(twice))
+            .route("/grpc", post(async || [("grpc-status", "14")]));
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+        let port = listener.local_addr()?.port();
+        tokio::spawn(axum::serve(listener, router).into_future());
+        let route = |path| Route::new(Method::POST, path, &[]);
+        let body = Bytes::from("0123456789".repeat(10_000));
+        for protocol in [Protocol::Http1, Protocol::H2c] {
+            let mut client = Http::connect(port, protocol).await?;
+            assert_eq!(
+                client.send(&route("/chunked"), None, body.clone()).await?,
+                body.repeat(2)
+            );
+            assert_eq!(
+                client
+                    .send(&route("/sized"), Some("k"), body.clone())
+                    .await?,
+                body
+            );
+            let missing = client.send(&route("/missing"), None, Bytes::new()).await;
+            assert!(missing.unwrap_err().to_string().contains("404"));
+        }
+        let mut client = Http::connect(port, Protocol::H2c).await?;
+        let refused = client.send(&route("/grpc"), None, Bytes::new()).await;
+        assert!(refused.unwrap_err().to_string().contains("gRPC"));
+        Ok(())
+    }
+}

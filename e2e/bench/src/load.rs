@@ -1,0 +1,229 @@
+//! Closed-loop load: each client sends its next call when the previous one returns.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use hdrhistogram::Histogram;
+use tokio::task::JoinSet;
+
+use crate::host::usage::{self, Usage};
+use crate::host::{TIMEOUT, process::Process};
+use crate::http::Protocol;
+use crate::report::{Metric, Values};
+use crate::systems::{Client, Counters, Group};
+use crate::workload::{Call, Operation};
+
+/// A distribution of durations, with three significant digits.
+pub struct Latencies(Histogram<u64>);
+
+impl Default for Latencies {
+    fn default() -> Self {
+        Self(Histogram::new_with_max(3_600_000_000, 3).expect("valid bounds"))
+    }
+}
+
+impl Latencies {
+    /// Adds a duration.
+    pub fn record(&mut self, duration: Duration) {
+        self.0.saturating_record(duration.as_micros() as u64);
+    }
+
+    /// The median and the 99th percentile.
+    pub fn values(&self) -> Values {
+        let milliseconds = |quantile| self.0.value_at_quantile(quantile) as f64 / 1e3;
+        Values::from([
+            (Metric::P50Ms, milliseconds(0.5)),
+            (Metric::P99Ms, milliseconds(0.99)),
+        ])
+    }
+}
+
+#[derive(Default)]
+struct Tally {
+    latencies: Latencies,
+    failed: u32,
+}
+
+/// A workload.
+#[derive(Clone, Copy)]
+pub struct Load {
+    /// The kind of call.
+    pub operation: Operation,
+    /// Concurrent clients.
+    pub clients: usize,
+    /// Calls choose uniformly among this many keys.
+    pub keys: u32,
+    /// Whether the clients connect to a follower instead of the leader.
+    pub follower: bool,
+}
+
+impl Load {
+    /// 64 clients on the leader.
+    pub fn new(operation: Operation, keys: u32) -> Self {
+        Self {
+            operation,
+            clients: 64,
+            keys,
+            follower: false,
+        }
+    }
+
+    /// Connects, warms up for a tenth of `duration`, and measures.
+    pub async fn measure(
+        self,
+        group: &Group,
+        protocol: Protocol,
+        duration: Duration,
+    ) -> Result<Values> {
+        let leader = group.leader().await?;
+        let node = (leader + usize::from(self.follower)) % group.ports.len();
+        let writes = self.operation == Operation::Write;
+        let executor = if writes { leader } else { node };
+        let mut clients = group.connect(node, protocol, self.clients).await?;
+        if self.operation == Operation::CachedRead {
+            for key in 0..self.keys {
+                clients[0].call(&Call::new(self.operation, key)).await?;
+            }
+        }
+        let warm_up = self.drive(&mut clients, duration / 10).await?;
+
+        let counters = group.counters(executor, &mut clients).await?;
+        let before = Usage::now(&group.processes, group.directory.path())?;
+        let start = Instant::now();
+        let tally = self.drive(&mut clients, duration).await?;
+        let seconds = start.elapsed().as_secs_f64();
+        let after = Usage::now(&group.processes, group.directory.path())?;
+
+        group.processes.iter().try_for_each(Process::check)?;
+        let calls = tally.latencies.0.len() as f64;
+        ensure!(calls > 0.0, "every call to {} failed", group.system.name());
+        let (server, driver) = (after.server - before.server, after.driver - before.driver);
+        let other = (after.machine - before.machine - server - driver).max(0.0);
+        let mut values = tally.latencies.values();
+        values.extend([
+            (Metric::CallsPerSecond, calls / seconds),
+            (Metric::Failed, f64::from(warm_up.failed + tally.failed)),
+            (Metric::ServerMicrosPerCall, server * 1e6 / calls),
+            (Metric::DriverMicrosPerCall, driver * 1e6 / calls),
+            (Metric::OtherCores, other / seconds),
+            (
+                Metric::ResidentMib,
+                usage::resident_mib(&group.processes[executor])?,
+            ),
+        ]);
+        if writes {
+            values.extend(disk_values(&before, &after, calls));
+        }
+        values.extend(self.counted(
+            &counters,
+            &group.counters(executor, &mut clients).await?,
+            calls,
+        )?);
+        Ok(values)
+    }
+
+    /// The figures that come from the server's counters. Fails if the query cache was not used as intended.
+    fn counted(self, before: &Counters, after: &Counters, calls: f64) -> Result<Values> {
+        let per_call = |counter: fn(&Counters) -> Option<f64>| {
+            Some((counter(after)? - counter(before)?) / calls)
+        };
+        let mut values = vec![(Metric::AllocationsPerCall, per_call(|c| c.allocations))];
+        if self.operation == Operation::Write {
+            let entries = per_call(|c| c.entries).filter(|entries| *entries > 0.0);
+            let batch = per_call(|c| c.mutations)
+                .zip(entries)
+                .map(|(mutations, entries)| mutations / entries);
+            values.push((Metric::MutationsPerEntry, batch));
+            values.push((Metric::FsyncsPerCall, per_call(|c| c.fsyncs)));
+        } else if let Some(hits) = per_call(|c| c.cache_hits) {
+            let percent = hits * 100.0;
+            let expected = if self.operation == Operation::CachedRead {
+                100.0
+            } else {
+                0.0
+            };
+            ensure!(
+                (percent - expected).abs() <= 1.0,
+                "{percent:.1}% of the reads hit the query cache; expected {expected}%"
+            );
+            values.push((Metric::CacheHitPercent, Some(percent)));
+        }
+        Ok(values
+            .into_iter()
+            .filter_map(|(metric, value)| Some((metric, value?)))
+            .collect())
+    }
+
+    async fn drive(self, clients: &mut Vec<Client>, duration: Duration) -> Result<Tally> {
+        let tally = Arc::new(Mutex::new(Tally::default()));
+        let end = Instant::now() + duration;
+        let tasks: JoinSet<_> = clients
+            .drain(..)
+            .map(|client| self.repeat(client, end, tally.clone()))
+            .collect();
+        let finished = tokio::time::timeout(duration + TIMEOUT, tasks.join_all()).await;
+        *clients = finished.context("the server stopped responding")?;
+        Ok(std::mem::take(
+            &mut tally.lock().expect("no client panicked"),
+        ))
+    }
+
+    async fn repeat(self, mut client: Client, end: Instant, tally: Arc<Mutex<Tally>>) -> Client {
+        let mut start = Instant::now();
+        while start < end {
+            let call = Call::new(self.operation, rand::random_range(0..self.keys));
+            let result = client.call(&call).await;
+            if result.is_err() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            let now = Instant::now();
+            let mut tally = tally.lock().expect("no client panicked");
+            match result {
+                Ok(()) => tally.latencies.record(now - start),
+                Err(error) => {
+                    tally.failed += 1;
+                    if tally.failed == 1 {
+                        eprintln!("warning: a call failed: {error:#}");
+                    }
+                }
+            }
+            start = now;
+        }
+        client
+    }
+}
+
+/// Bytes written per call, by all replicas together.
+pub fn disk_values(before: &Usage, after: &Usage, calls: f64) -> Values {
+    let mut values = Values::from([(
+        Metric::DirtiedBytesPerCall,
+        (after.dirtied - before.dirtied) / calls,
+    )]);
+    if let Some((after, before)) = after.device.zip(before.device) {
+        values.insert(Metric::DiskBytesPerCall, (after - before) / calls);
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_must_use_the_query_cache_as_intended() {
+        let hits = |count| Counters {
+            cache_hits: Some(count),
+            ..Counters::default()
+        };
+        let accepted = |operation, count| {
+            Load::new(operation, 1)
+                .counted(&hits(50.0), &hits(count), 100.0)
+                .is_ok()
+        };
+        assert!(accepted(Operation::Read, 50.0));
+        assert!(!accepted(Operation::Read, 60.0));
+        assert!(accepted(Operation::CachedRead, 150.0));
+        assert!(!accepted(Operation::CachedRead, 140.0));
+    }
+}

@@ -1,0 +1,110 @@
+//! Benchmarks of the Flower server beside other databases. Run them with `cargo e2e bench`.
+
+mod benchmarks;
+mod host;
+mod http;
+mod load;
+mod options;
+mod report;
+mod systems;
+mod workload;
+
+use std::io::Write;
+use std::process::ExitCode;
+use std::time::Instant;
+
+use anyhow::{Result, bail, ensure};
+use clap::{Parser, ValueEnum};
+use tokio::signal::unix::{SignalKind, signal};
+
+use benchmarks::Name;
+use options::{Options, Output, spelling};
+use report::{Report, Results, tables};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+fn main() -> ExitCode {
+    let options = Options::parse();
+    let result = match options.serve_echo {
+        Some(port) => systems::echo::serve(port),
+        None => run_until_signal(&options),
+    };
+    if let Err(error) = result {
+        eprintln!("error: {error:#}");
+        return ExitCode::FAILURE;
+    }
+    ExitCode::SUCCESS
+}
+
+/// A signal drops the running benchmark, which removes its processes, directories and cgroups.
+#[tokio::main(flavor = "current_thread")]
+async fn run_until_signal(options: &Options) -> Result<()> {
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut hangup = signal(SignalKind::hangup())?;
+    tokio::select! {
+        result = run(options) => return result,
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+        _ = hangup.recv() => {}
+    }
+    bail!("interrupted")
+}
+
+async fn run(options: &Options) -> Result<()> {
+    rlimit::increase_nofile_limit(u64::MAX)?;
+    let mut names = options.names.clone();
+    if names.is_empty() {
+        names.extend(
+            Name::value_variants()
+                .iter()
+                .filter(|name| **name != Name::Budgets),
+        );
+    }
+    let mut results = Results::new();
+    let mut failures = Vec::new();
+    for (index, name) in names.iter().copied().enumerate() {
+        eprintln!("[{}/{}] {}", index + 1, names.len(), spelling(&name));
+        let start = Instant::now();
+        let report = match benchmarks::run(name, options).await {
+            Ok(report) => report,
+            Err(error) => {
+                eprintln!("  failed: {error}");
+                failures.push(format!("{}: {error:#}", spelling(&name)));
+                continue;
+            }
+        };
+        eprintln!("  finished in {} s\n", start.elapsed().as_secs());
+        if options.gate || name == Name::Budgets {
+            failures.extend(report.failures());
+        }
+        if options.output == Output::Table {
+            print(name, &report)?;
+        }
+        results.insert(name, report);
+    }
+    if options.output == Output::Json {
+        writeln!(
+            std::io::stdout(),
+            "{}",
+            serde_json::to_string_pretty(&results)?
+        )?;
+    }
+    //PUBLISH
+    ensure!(
+        failures.is_empty(),
+        "the run failed:\n  {}",
+        failures.join("\n  ")
+    );
+    Ok(())
+}
+
+fn print(name: Name, report: &Report) -> Result<()> {
+    let mut text = tables::provenance(report) + &tables::details(&report.measurements);
+    if name == Name::Table {
+        text += &tables::comparison(&report.measurements);
+    }
+    text += &tables::checks(&report.checks);
+    Ok(std::io::stdout().write_all(text.as_bytes())?)
+}

@@ -1,0 +1,142 @@
+//! The command line.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use clap::{Parser, ValueEnum, value_parser};
+
+use crate::benchmarks::{Name, table::Row};
+use crate::http::Protocol;
+use crate::systems::System;
+
+/// Benchmarks the Flower server beside PostgreSQL, etcd and Redis.
+#[derive(Parser)]
+#[command(version, args_override_self = true)]
+pub struct Options {
+    /// Benchmarks to run [default: all except budgets]
+    pub names: Vec<Name>,
+    /// Use small data sets and one short round
+    #[arg(long)]
+    pub quick: bool,
+    /// Exit with status 1 if a required target is missed or a call fails
+    #[arg(long)]
+    pub gate: bool,
+    /// Format of the results; progress goes to standard error
+    #[arg(long, default_value = "table")]
+    pub output: Output,
+    /// Merge the results into docs/benchmarks/performance.json, and update the page and chart
+    #[arg(long, conflicts_with_all = ["quick", "rows", "systems", "protocols"])]
+    pub publish: bool,
+    /// Rows of the table benchmark, separated by commas [default: all]
+    #[arg(long, value_delimiter = ',')]
+    pub rows: Vec<Row>,
+    /// Systems to compare
+    #[arg(
+        long,
+        value_delimiter = ',',
+        default_value = "flower,postgres,etcd,redis,echo"
+    )]
+    pub systems: Vec<System>,
+    /// Protocols for Flower in the table benchmark
+    #[arg(long, value_delimiter = ',', default_value = "http1,h2c")]
+    pub protocols: Vec<Protocol>,
+    /// Duration of each run [default: 3, or 1 with --quick]
+    #[arg(long, value_parser = value_parser!(u64).range(1..=3600))]
+    seconds: Option<u64>,
+    /// Runs of each workload and system [default: 3, or 1 with --quick]
+    #[arg(long, value_parser = value_parser!(u32).range(1..=100))]
+    rounds: Option<u32>,
+    /// Environment variable for the Flower nodes; may be repeated
+    #[arg(long, value_name = "NAME=VALUE", value_parser = variable)]
+    pub env: Vec<(String, String)>,
+    /// Flower's memory limit in the density benchmark
+    #[arg(long, default_value_t = 128, value_name = "MIB", value_parser = value_parser!(u64).range(16..=1 << 20))]
+    pub density_limit: u64,
+    /// Directory for temporary data; it must be on a disk for fsync to be measured
+    #[arg(long, default_value = "/var/tmp", value_name = "DIR")]
+    pub data_dir: PathBuf,
+    /// The flower binary [default: the one beside this program]
+    #[arg(long, value_name = "PATH")]
+    flower: Option<PathBuf>,
+    /// A flower binary built with --no-default-features, for the allocator benchmark
+    #[arg(long, value_name = "PATH")]
+    pub flower_system_allocator: Option<PathBuf>,
+    /// The etcd binary
+    #[arg(long, default_value = "etcd", value_name = "PATH")]
+    pub etcd: PathBuf,
+    /// The bin directory of PostgreSQL 15 or later [default: the newest in /usr/lib/postgresql]
+    #[arg(long, value_name = "DIR")]
+    pub postgres: Option<PathBuf>,
+    /// The Redis binary
+    #[arg(long, default_value = "redis-server", value_name = "PATH")]
+    pub redis: PathBuf,
+    /// Run the echo server on this port
+    #[arg(long, hide = true)]
+    pub serve_echo: Option<u16>,
+}
+
+/// A format for results.
+#[derive(Clone, Copy, PartialEq, ValueEnum)]
+pub enum Output {
+    /// Aligned Markdown tables
+    Table,
+    /// One JSON document
+    Json,
+}
+
+fn variable(text: &str) -> Result<(String, String)> {
+    let (name, value) = text.split_once('=').context("expected NAME=VALUE")?;
+    Ok((name.into(), value.into()))
+}
+
+/// The command-line spelling of a value.
+pub fn spelling(value: &impl ValueEnum) -> String {
+    value
+        .to_possible_value()
+        .expect("no value is skipped")
+        .get_name()
+        .to_owned()
+}
+
+impl Options {
+    /// Chooses between the full size and the size for `--quick`.
+    pub fn size<T>(&self, full: T, quick: T) -> T {
+        if self.quick { quick } else { full }
+    }
+
+    /// The duration of each run.
+    pub fn duration(&self) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(self.size(3, 1)))
+    }
+
+    /// The number of runs of each workload and system.
+    pub fn rounds(&self) -> u32 {
+        self.rounds.unwrap_or(self.size(3, 1))
+    }
+
+    /// The `flower` binary.
+    pub fn flower(&self) -> Result<PathBuf> {
+        match &self.flower {
+            Some(path) => Ok(path.clone()),
+            None => Ok(std::env::current_exe()?.with_file_name("flower")),
+        }
+    }
+
+    /// The command that repeats a benchmark with the same sizes and settings.
+    pub fn command(&self, name: Name) -> String {
+        let mut words = vec![format!("cargo e2e bench {}", spelling(&name))];
+        words.extend(self.quick.then(|| "--quick".into()));
+        words.extend(self.seconds.map(|seconds| format!("--seconds {seconds}")));
+        words.extend(self.rounds.map(|rounds| format!("--rounds {rounds}")));
+        words.extend(
+            (self.density_limit != 128).then(|| format!("--density-limit {}", self.density_limit)),
+        );
+        words.extend(
+            self.env
+                .iter()
+                .map(|(name, value)| format!("--env {name}={value}")),
+        );
+        words.join(" ")
+    }
+}

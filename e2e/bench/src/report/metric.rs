@@ -1,0 +1,132 @@
+//! The measured quantities.
+
+use serde::{Deserialize, Serialize};
+
+/// A measured quantity. Table columns follow this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Metric {
+    /// Successful calls per second.
+    CallsPerSecond,
+    /// Duration of an event.
+    Seconds,
+    /// Range of the rate or duration over the rounds, relative to the median.
+    SpreadPercent,
+    /// Median latency.
+    P50Ms,
+    /// 99th percentile of latency.
+    P99Ms,
+    /// Median latency of the mutation that triggers a watch.
+    AcknowledgedMs,
+    /// Median time from a mutation's response to a watch update.
+    AfterAcknowledgedMs,
+    /// CPU time of all replicas.
+    ServerMicrosPerCall,
+    /// CPU time of the load generator.
+    DriverMicrosPerCall,
+    /// CPU used by kernel threads, other processes and the hypervisor.
+    OtherCores,
+    /// Resident memory of one node.
+    ResidentMib,
+    /// Highest resident memory since the node started.
+    PeakMib,
+    /// The cgroup's memory limit.
+    LimitMib,
+    /// Size of a node's files, or of a snapshot.
+    DataMib,
+    /// Bytes of keys and values written.
+    LogicalBytesPerCall,
+    /// Bytes written to the block device.
+    DiskBytesPerCall,
+    /// Bytes of file pages dirtied.
+    DirtiedBytesPerCall,
+    /// Fsyncs on the leader.
+    FsyncsPerCall,
+    /// Mean size of a log entry.
+    MutationsPerEntry,
+    /// Heap allocations on the node that executes the call.
+    AllocationsPerCall,
+    /// Share of reads served by the query cache.
+    CacheHitPercent,
+    /// Voluntary context switches of one node.
+    WakeupsPerSecond,
+    /// Keys that the server reports.
+    Keys,
+    /// Processes killed for exceeding the memory limit.
+    OomKills,
+    /// Calls with an error or a wrong result.
+    Failed,
+}
+
+impl Metric {
+    /// The column heading.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::CallsPerSecond => "Calls/s",
+            Self::Seconds => "Seconds",
+            Self::SpreadPercent => "Spread %",
+            Self::P50Ms => "p50 ms",
+            Self::P99Ms => "p99 ms",
+            Self::AcknowledgedMs => "Write p50 ms",
+            Self::AfterAcknowledgedMs => "After write p50 ms",
+            Self::ServerMicrosPerCall => "Server µs/call",
+            Self::DriverMicrosPerCall => "Driver µs/call",
+            Self::OtherCores => "Other cores",
+            Self::ResidentMib => "RSS MiB",
+            Self::PeakMib => "Peak MiB",
+            Self::LimitMib => "Limit MiB",
+            Self::DataMib => "Data MiB",
+            Self::LogicalBytesPerCall => "Record B/call",
+            Self::DiskBytesPerCall => "Disk B/call",
+            Self::DirtiedBytesPerCall => "Dirtied B/call",
+            Self::FsyncsPerCall => "Fsyncs/call",
+            Self::MutationsPerEntry => "Mutations/entry",
+            Self::AllocationsPerCall => "Allocations/call",
+            Self::CacheHitPercent => "Cache hits %",
+            Self::WakeupsPerSecond => "Wake-ups/s",
+            Self::Keys => "Keys",
+            Self::OomKills => "OOM kills",
+            Self::Failed => "Failed",
+        }
+    }
+
+    /// Whether an increase is an improvement.
+    pub fn higher_is_better(self) -> bool {
+        matches!(self, Self::CallsPerSecond | Self::MutationsPerEntry)
+    }
+}
+
+/// Formats a non-negative figure with thousands separators, or with up to three decimals below 100.
+pub fn number(value: f64) -> String {
+    if value < 100.0 {
+        let decimals = 1 + usize::from(value < 10.0) + usize::from(value < 1.0);
+        let text = format!("{value:.decimals$}");
+        return text.trim_end_matches('0').trim_end_matches('.').into();
+    }
+    let mut text = format!("{value:.0}");
+    for position in (1..text.len() - 2).rev().step_by(3) {
+        text.insert(position, ',');
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn numbers_are_rounded_and_grouped() {
+        let texts = [0.0, 0.0314, 1.25, 10.0, 99.99, 999.6, 123_456.0, 1e6].map(super::number);
+        assert_eq!(
+            texts,
+            [
+                "0",
+                "0.031",
+                "1.25",
+                "10",
+                "100",
+                "1,000",
+                "123,456",
+                "1,000,000"
+            ]
+        );
+    }
+}

@@ -1,0 +1,170 @@
+//! Results, their targets and their presentation.
+
+mod metric;
+pub mod tables;
+pub mod targets;
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::benchmarks::Name;
+use crate::systems::System;
+pub use metric::{Metric, number};
+use targets::Check;
+
+/// The figures of one run.
+pub type Values = BTreeMap<Metric, f64>;
+
+/// The JSON output, and the contents of `performance.json`.
+pub type Results = BTreeMap<Name, Report>;
+
+/// The results of one benchmark.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Report {
+    /// The command that repeats it.
+    pub command: String,
+    /// The day of the run, in UTC.
+    pub date: String,
+    /// The hardware and kernel.
+    pub machine: String,
+    /// The measured programs.
+    pub versions: Vec<String>,
+    /// The figures.
+    pub measurements: Vec<Measurement>,
+    /// The figures compared with their targets.
+    pub checks: Vec<Check>,
+}
+
+impl Report {
+    /// The reasons for `--gate` to fail.
+    pub fn failures(&self) -> Vec<String> {
+        let missed = self
+            .checks
+            .iter()
+            .filter(|check| check.required && !check.met());
+        let failed = self.measurements.iter().filter_map(|measured| {
+            let count = measured.get(Metric::Failed).filter(|count| *count > 0.0)?;
+            Some(format!(
+                "{} ({}): {count} calls failed",
+                measured.case, measured.system
+            ))
+        });
+        missed.map(Check::to_string).chain(failed).collect()
+    }
+}
+
+/// The figures of one workload on one system.
+#[derive(Serialize, Deserialize)]
+pub struct Measurement {
+    /// The workload.
+    pub case: String,
+    /// The system, followed by its protocol or configuration.
+    pub system: String,
+    /// Medians over the rounds, except that failures are summed.
+    pub values: Values,
+}
+
+impl Measurement {
+    /// One figure.
+    pub fn get(&self, metric: Metric) -> Option<f64> {
+        self.values.get(&metric).copied()
+    }
+
+    /// Whether it was measured on `system`.
+    pub fn is_of(&self, system: System) -> bool {
+        self.system.starts_with(system.name())
+    }
+}
+
+/// Collects the rounds of each workload and system, in order of first appearance.
+#[derive(Default)]
+pub struct Samples(Vec<(String, String, Vec<Values>)>);
+
+impl Samples {
+    /// Records a round and prints it as progress.
+    pub fn add(&mut self, case: &str, system: &str, values: Values) {
+        let figures = values
+            .iter()
+            .take(4)
+            .map(|(metric, value)| format!("{} {}", metric.label(), number(*value)));
+        eprintln!(
+            "  {case:<16} {system:<18} {}",
+            figures.collect::<Vec<_>>().join("; ")
+        );
+        match self
+            .0
+            .iter_mut()
+            .find(|entry| entry.0 == case && entry.1 == system)
+        {
+            Some((_, _, rounds)) => rounds.push(values),
+            None => self.0.push((case.into(), system.into(), vec![values])),
+        }
+    }
+
+    /// Reduces the rounds to one measurement each.
+    pub fn summarize(self) -> Vec<Measurement> {
+        let measurement = |(case, system, rounds)| Measurement {
+            case,
+            system,
+            values: summarize(rounds),
+        };
+        self.0.into_iter().map(measurement).collect()
+    }
+}
+
+fn summarize(rounds: Vec<Values>) -> Values {
+    let mut series = BTreeMap::<Metric, Vec<f64>>::new();
+    for (metric, value) in rounds.into_iter().flatten() {
+        series.entry(metric).or_default().push(value);
+    }
+    let mut values = Values::new();
+    for (metric, mut all) in series {
+        all.sort_by(f64::total_cmp);
+        let last = all.len() - 1;
+        let median = f64::midpoint(all[last / 2], all[all.len() / 2]);
+        if last > 0 && matches!(metric, Metric::CallsPerSecond | Metric::Seconds) {
+            values.insert(
+                Metric::SpreadPercent,
+                ((all[last] - all[0]) / median * 100.0).round(),
+            );
+        }
+        let value = if metric == Metric::Failed {
+            all.iter().sum()
+        } else {
+            median
+        };
+        values.insert(metric, (value * 1e4).round() / 1e4);
+    }
+    values
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_median_does_not_hide_failed_calls() {
+        let mut samples = Samples::default();
+        for (rate, failed) in [(300.0, 0.0), (100.0, 2.0), (200.0, 0.0)] {
+            samples.add(
+                "write",
+                "etcd",
+                [(Metric::CallsPerSecond, rate), (Metric::Failed, failed)].into(),
+            );
+        }
+        let report = Report {
+            measurements: samples.summarize(),
+            ..Report::default()
+        };
+        assert_eq!(
+            report.measurements[0].get(Metric::CallsPerSecond),
+            Some(200.0)
+        );
+        assert_eq!(
+            report.measurements[0].get(Metric::SpreadPercent),
+            Some(100.0)
+        );
+        assert_eq!(report.failures(), ["write (etcd): 2 calls failed"]);
+    }
+}

@@ -1,0 +1,204 @@
+//! Required results and goals. Times and rates are compared only within one run.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Measurement, Metric, number};
+use crate::benchmarks::{Name, table::Row};
+use crate::http::Protocol;
+use crate::options::spelling;
+use crate::systems::System;
+
+/// A figure compared with a limit.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Check {
+    /// The quantity.
+    pub title: String,
+    /// The measured system.
+    pub system: String,
+    /// The figure or ratio; `None` if a part of it was not measured.
+    pub value: Option<f64>,
+    /// The denominator, if the value is a ratio.
+    pub relative_to: Option<String>,
+    /// The limit.
+    pub limit: f64,
+    /// Whether the limit is a minimum rather than a maximum.
+    pub at_least: bool,
+    /// Whether the limit is required rather than a goal.
+    pub required: bool,
+}
+
+impl Check {
+    /// A required maximum for Flower.
+    pub fn at_most(title: &str, value: Option<f64>, limit: f64) -> Self {
+        Self {
+            title: title.into(),
+            system: System::Flower.name().into(),
+            value,
+            relative_to: None,
+            limit,
+            at_least: false,
+            required: true,
+        }
+    }
+
+    /// Whether the value was measured and is within the limit.
+    pub fn met(&self) -> bool {
+        self.value.is_some_and(|value| {
+            if self.at_least {
+                value >= self.limit
+            } else {
+                value <= self.limit
+            }
+        })
+    }
+
+    /// The limit as text.
+    pub fn bound(&self) -> String {
+        let sign = if self.at_least { '≥' } else { '≤' };
+        let unit = self.relative_to.as_ref().map(|name| format!(" × {name}"));
+        format!("{sign} {}{}", number(self.limit), unit.unwrap_or_default())
+    }
+
+    /// The value as text.
+    pub fn figure(&self) -> String {
+        self.value.map_or("not measured".into(), number)
+    }
+}
+
+impl std::fmt::Display for Check {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { title, system, .. } = self;
+        write!(
+            formatter,
+            "{title} ({system}): {}; expected {}",
+            self.figure(),
+            self.bound()
+        )
+    }
+}
+
+/// A multiple of the best result among these systems.
+type Bound = (f64, &'static [System]);
+
+/// A line of the comparison table.
+pub struct Line {
+    /// Its heading.
+    pub title: &'static str,
+    /// The compared figure.
+    pub metric: Metric,
+    row: Row,
+    /// The required result and the goal.
+    bounds: [Bound; 2],
+}
+
+const fn line(title: &'static str, row: Row, metric: Metric, bounds: [Bound; 2]) -> Line {
+    Line {
+        title,
+        metric,
+        row,
+        bounds,
+    }
+}
+
+/// The replicated databases that Flower is compared with.
+pub const PEERS: &[System] = &[System::Postgres, System::Etcd];
+const ETCD: &[System] = &[System::Etcd];
+const POSTGRES: &[System] = &[System::Postgres];
+const ECHO: &[System] = &[System::Echo];
+const RATE: Metric = Metric::CallsPerSecond;
+
+/// The comparison table.
+#[rustfmt::skip]
+pub const LINES: [Line; 12] = [
+    line("Writes/s", Row::Write, RATE, [(1.0, PEERS), (2.0, PEERS)]),
+    line("Writes/s, 256 clients", Row::Write256, RATE, [(1.0, PEERS), (2.5, PEERS)]),
+    line("Writes/s, 1 client", Row::Write1, RATE, [(1.0, ETCD), (1.0, POSTGRES)]),
+    line("Writes/s through a follower", Row::WriteFollower, RATE, [(1.0, ETCD), (2.0, ETCD)]),
+    line("Writes/s on one hot key", Row::WriteHot, RATE, [(10.0, POSTGRES), (25.0, POSTGRES)]),
+    line("Write p99, ms", Row::Write, Metric::P99Ms, [(1.0, ETCD), (0.5, ETCD)]),
+    line("Local reads/s, query cache missed", Row::ReadMiss, RATE, [(1.0, ETCD), (1.25, POSTGRES)]),
+    line("Local reads/s, query cache hit", Row::ReadHit, RATE, [(2.0, POSTGRES), (0.7, ECHO)]),
+    line("Linearizable reads/s on a follower", Row::ReadFresh, RATE, [(1.0, ETCD), (2.0, ETCD)]),
+    line("Write gap after leader SIGKILL, s", Row::Failover, Metric::Seconds, [(0.5, ETCD), (0.1, ETCD)]),
+    line("Idle memory per node, MiB", Row::Idle, Metric::ResidentMib, [(1.25, ETCD), (0.8, ETCD)]),
+    line("Idle wake-ups/s per node", Row::Idle, Metric::WakeupsPerSecond, [(0.25, ETCD), (0.1, ETCD)]),
+];
+
+impl Line {
+    /// The measurement of a system over `protocol`, or the one that involves no protocol.
+    pub fn find<'a>(
+        &self,
+        all: &'a [Measurement],
+        system: System,
+        protocol: Protocol,
+    ) -> Option<&'a Measurement> {
+        let (case, label) = (spelling(&self.row), system.label(protocol));
+        all.iter().find(|found| {
+            found.case == case && (found.system == label || found.system == system.name())
+        })
+    }
+
+    /// The figure of a system.
+    pub fn value(&self, all: &[Measurement], system: System, protocol: Protocol) -> Option<f64> {
+        self.find(all, system, protocol)?.get(self.metric)
+    }
+
+    /// Compares Flower with a bound, once for each measured protocol.
+    pub fn compare(
+        &self,
+        all: &[Measurement],
+        (limit, peers): (f64, &[System]),
+        required: bool,
+    ) -> Vec<Check> {
+        let at_least = self.metric.higher_is_better();
+        let compare = |protocol| {
+            let flower = self.find(all, System::Flower, protocol)?;
+            let values: Option<Vec<_>> = peers
+                .iter()
+                .map(|peer| self.value(all, *peer, protocol))
+                .collect();
+            let best =
+                values
+                    .into_iter()
+                    .flatten()
+                    .reduce(if at_least { f64::max } else { f64::min });
+            let name = if let [peer] = peers {
+                peer.name()
+            } else {
+                "the faster peer"
+            };
+            Some(Check {
+                title: self.title.into(),
+                system: flower.system.clone(),
+                value: ratio(flower.get(self.metric), best),
+                relative_to: Some(name.into()),
+                limit,
+                at_least,
+                required,
+            })
+        };
+        let mut checks: Vec<_> = [Protocol::Http1, Protocol::H2c]
+            .into_iter()
+            .filter_map(compare)
+            .collect();
+        checks.dedup();
+        checks
+    }
+}
+
+/// The quotient, if it is defined.
+pub fn ratio(value: Option<f64>, reference: Option<f64>) -> Option<f64> {
+    Some(value? / reference?).filter(|ratio| ratio.is_finite())
+}
+
+/// Checks the table against the required results, then against the goals.
+pub fn check(_: Name, all: &[Measurement]) -> Vec<Check> {
+    let required = LINES
+        .iter()
+        .flat_map(|line| line.compare(all, line.bounds[0], true));
+    let goals = LINES
+        .iter()
+        .flat_map(|line| line.compare(all, line.bounds[1], false));
+    required.chain(goals).collect()
+}

@@ -1,0 +1,136 @@
+//! Calls to Flower, with the headers that the JavaScript client sends.
+
+mod setup;
+
+use std::sync::LazyLock;
+use std::time::UNIX_EPOCH;
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use http::Method;
+use serde_json::{Value, json};
+
+use super::{Counters, Group};
+use crate::http::{Http, Protocol, Route, metrics::Metrics};
+use crate::workload::{Call, Operation};
+pub use setup::{Setup, admin, fence, leader, report};
+
+/// The key-value application.
+pub const KV: &str = include_str!("../../../apps/kv.js");
+
+const JSON: (&str, &str) = ("content-type", "application/json");
+
+static PUT: LazyLock<Route> = LazyLock::new(|| mutation_route("put"));
+static GET: LazyLock<Route> = LazyLock::new(|| query_route("get", "local"));
+static GET_FRESH: LazyLock<Route> = LazyLock::new(|| query_route("get", "fresh"));
+
+fn mutation_route(name: &str) -> Route {
+    Route::new(Method::POST, &format!("/v1/p/_/m/{name}"), &[JSON])
+}
+
+fn query_route(name: &str, class: &'static str) -> Route {
+    Route::new(
+        Method::POST,
+        &format!("/v1/p/_/q/{name}"),
+        &[JSON, ("flower-read", class)],
+    )
+}
+
+/// Sends a mutation under a new UUIDv7. As in the JavaScript client, all bits after the time are random.
+async fn send_mutation(http: &mut Http, route: &Route, body: Bytes) -> Result<Bytes> {
+    let now = UNIX_EPOCH.elapsed()?.as_millis() as u64;
+    let key = uuid::Builder::from_unix_timestamp_millis(now, &rand::random()).into_uuid();
+    let mut text = uuid::Uuid::encode_buffer();
+    http.send(route, Some(key.hyphenated().encode_lower(&mut text)), body)
+        .await
+}
+
+/// The route and body of a key-value call.
+pub fn request(call: &Call) -> (&'static Route, Bytes) {
+    let Call {
+        operation,
+        key,
+        value,
+    } = call;
+    let uncached = || format!(r#"{{"k":"{key}","n":{}}}"#, rand::random::<u32>() >> 1);
+    let (route, body): (&Route, _) = match operation {
+        Operation::Write => (&PUT, format!(r#"{{"k":"{key}","v":"{value}"}}"#)),
+        Operation::CachedRead => (&GET, format!(r#"{{"k":"{key}"}}"#)),
+        Operation::Read | Operation::CounterRead => (&GET, uncached()),
+        Operation::FreshRead => (&GET_FRESH, uncached()),
+    };
+    (route, body.into())
+}
+
+/// Makes a key-value call and checks the response.
+pub async fn call(http: &mut Http, call: &Call) -> Result<()> {
+    let (route, body) = request(call);
+    if call.operation == Operation::Write {
+        let result = send_mutation(http, route, body).await?;
+        ensure!(
+            result.trim_ascii() == b"null",
+            "the upsert returned {result:?}"
+        );
+        return Ok(());
+    }
+    match http.send(route, None, body).await?.trim_ascii() {
+        [b'"', value @ .., b'"'] | value => call.check(value),
+    }
+}
+
+/// A connection for calls to any function of an application.
+pub struct Session(Http);
+
+impl Session {
+    /// Connects to the leader.
+    pub async fn open(group: &Group) -> Result<Self> {
+        let port = group.ports[group.leader().await?];
+        Ok(Self(Http::connect(port, Protocol::Http1).await?))
+    }
+
+    /// Runs a mutation.
+    pub async fn mutate(&mut self, name: &str, args: Value) -> Result<Value> {
+        let body =
+            send_mutation(&mut self.0, &mutation_route(name), args.to_string().into()).await?;
+        Ok(serde_json::from_slice(&body)?)
+    }
+
+    /// Runs a linearizable query.
+    pub async fn query(&mut self, name: &str, args: Value) -> Result<Value> {
+        let body = self
+            .0
+            .send(&query_route(name, "fresh"), None, args.to_string().into())
+            .await?;
+        Ok(serde_json::from_slice(&body)?)
+    }
+}
+
+/// Calls `mutation` for batches of keys and returns the number of stored rows.
+pub async fn fill(group: &Group, mutation: &str, keys: u32) -> Result<u32> {
+    let mut session = Session::open(group).await?;
+    for from in (0..keys).step_by(1000) {
+        let count = (keys - from).min(1000);
+        session
+            .mutate(mutation, json!({ "from": from, "count": count }))
+            .await?;
+    }
+    rows(group, group.leader().await?).await
+}
+
+/// The number of rows that a node stores.
+pub async fn rows(group: &Group, node: usize) -> Result<u32> {
+    let metrics = Metrics::scrape(group.admin_ports[node]).await?;
+    Ok(metrics.get(r#"flower_records{class="data"}"#)? as u32)
+}
+
+/// The counters of a node.
+pub async fn counters(admin_port: u16) -> Result<Counters> {
+    let metrics = Metrics::scrape(admin_port).await?;
+    Ok(Counters {
+        fsyncs: metrics.get("flower_fsyncs_total").ok(),
+        allocations: metrics.get("flower_allocations_total").ok(),
+        entries: Some(metrics.get("flower_batch_mutations_count")?),
+        mutations: Some(metrics.get("flower_batch_mutations_sum")?),
+        cache_hits: Some(metrics.get("flower_query_cache_hits_total")?),
+    })
+}

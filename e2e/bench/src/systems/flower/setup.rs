@@ -1,0 +1,161 @@
+//! Forms a Flower group through the admin API, in the same steps as the operator.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::host::{cgroup::Cgroup, free_port, process};
+use crate::http::once;
+use crate::options::Options;
+use crate::systems::{Group, System};
+
+/// The configuration of a group.
+pub struct Setup<'a> {
+    options: &'a Options,
+    application: &'a str,
+    /// The `flower` binary.
+    pub program: PathBuf,
+    /// The number of nodes.
+    pub nodes: usize,
+    /// Environment variables; `--env` overrides them.
+    pub settings: &'a [(&'a str, &'a str)],
+    /// One cgroup for each node, or none.
+    pub cgroups: &'a [Cgroup],
+}
+
+impl<'a> Setup<'a> {
+    /// Three nodes with default settings.
+    pub fn new(options: &'a Options, application: &'a str) -> Result<Self> {
+        Ok(Self {
+            options,
+            application,
+            program: options.flower()?,
+            nodes: 3,
+            settings: &[],
+            cgroups: &[],
+        })
+    }
+
+    /// Starts the nodes, forms the group and deploys the application.
+    pub async fn start(&self) -> Result<Group> {
+        let mut group = Group::empty(System::Flower, self.options)?;
+        for node in 0..self.nodes {
+            let address = self.start_node(&mut group, node).await?;
+            join(&group, node, &address, self.nodes).await?;
+        }
+        let port = group.admin_ports[0];
+        group
+            .wait("formation", async || {
+                admin(port, "formed", fence(port).await?).await
+            })
+            .await?;
+        let deploy = json!({ "fence": fence(port).await?, "source": self.application });
+        admin(port, "deploy", deploy).await?;
+        group.leader().await?;
+        Ok(group)
+    }
+
+    /// Returns the node's peer address.
+    async fn start_node(&self, group: &mut Group, node: usize) -> Result<String> {
+        let (client, peer, admin) = (free_port()?, free_port()?, free_port()?);
+        let address = format!("127.0.0.1:{peer}");
+        let mut command = process::command(&self.program);
+        command
+            .args(["serve", "--listen", "127.0.0.1", "--advertise", &address])
+            .arg(format!("--name=node-{node}"))
+            .arg(format!("--client-port={client}"))
+            .arg(format!("--peer-port={peer}"))
+            .arg(format!("--admin-port={admin}"))
+            .arg("--data")
+            .arg(group.directory.path().join(node.to_string()))
+            .envs(self.settings.iter().copied())
+            .envs(self.options.env.iter().cloned());
+        if let Some(cgroup) = self.cgroups.get(node) {
+            cgroup.confine(&mut command)?;
+        }
+        group.admin_ports.push(admin);
+        group.add(command, client).await?;
+        Ok(address)
+    }
+}
+
+async fn join(group: &Group, node: usize, address: &str, size: usize) -> Result<()> {
+    let identify = async || {
+        let member = report(group.admin_ports[node]).await?["identity"]["member"].take();
+        ensure!(!member.is_null(), "the node has no member id");
+        Ok(member)
+    };
+    let member = group.wait("startup", identify).await?;
+    let steps = match node {
+        0 => vec![(
+            "bootstrap",
+            json!({ "cluster": "bench", "group": 0, "address": address, "size": size }),
+        )],
+        _ => vec![
+            ("add-learner", json!({ "address": address })),
+            ("promote", json!({})),
+        ],
+    };
+    for (action, fields) in steps {
+        let attempt = async || {
+            let mut body = fields.clone();
+            body["member"] = member.clone();
+            body["fence"] = fence(group.admin_ports[0]).await?;
+            admin(group.admin_ports[0], action, body).await
+        };
+        group.wait(action, attempt).await?;
+    }
+    Ok(())
+}
+
+/// Posts to the admin API.
+pub async fn admin(port: u16, action: &str, body: Value) -> Result<()> {
+    once(
+        port,
+        Method::POST,
+        &format!("/v1/admin/{action}"),
+        body.to_string(),
+    )
+    .await
+    .map(drop)
+}
+
+/// A node's report.
+pub async fn report(port: u16) -> Result<Value> {
+    let body = once(port, Method::GET, "/v1/admin/report", String::new()).await?;
+    Ok(serde_json::from_slice(&body)?)
+}
+
+/// The precondition for an admin request under the current membership.
+pub async fn fence(port: u16) -> Result<Value> {
+    Ok(json!({ "configuration": report(port).await?["configuration"]["version"] }))
+}
+
+/// The leader's index; fails unless all nodes are ready and have applied the same entries.
+pub async fn leader(group: &Group) -> Result<usize> {
+    let mut reports = Vec::new();
+    for port in &group.admin_ports {
+        once(*port, Method::GET, "/readyz", String::new()).await?;
+        reports.push(report(*port).await?);
+    }
+    let leader = reports.iter().position(|report| report["role"] == "leader");
+    let leader = leader.context("no node is the leader")?;
+    let applied = |report: &Value| {
+        report["positions"]["applied"]
+            .as_u64()
+            .context("the report has no applied index")
+    };
+    for report in &reports {
+        ensure!(
+            report["leader"] == reports[leader]["leader"],
+            "the nodes disagree on the leader"
+        );
+        ensure!(
+            applied(report)? >= applied(&reports[leader])?,
+            "a follower is behind"
+        );
+    }
+    Ok(leader)
+}

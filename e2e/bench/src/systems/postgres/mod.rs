@@ -1,0 +1,119 @@
+//! A PostgreSQL primary that commits once either of two standbys has flushed the WAL.
+
+mod session;
+
+use std::os::unix::{fs::MetadataExt, process::CommandExt};
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+
+use super::{Client, Counters, Group, System};
+use crate::host::{free_port, process};
+use crate::options::Options;
+pub use session::Session;
+
+/// The user and group `nobody`. PostgreSQL refuses to run as root.
+const NOBODY: u32 = 65_534;
+
+const SETTINGS: [&str; 4] = [
+    "--listen_addresses=127.0.0.1",
+    "--unix_socket_directories=",
+    "--max_connections=300",
+    "--synchronous_standby_names=ANY 1 (*)",
+];
+
+/// The directory of the server programs.
+pub fn programs(options: &Options) -> Result<PathBuf> {
+    let versions = std::fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .flatten();
+    let newest = versions
+        .map(|entry| entry.path().join("bin"))
+        .filter(|bin| bin.join("postgres").exists())
+        .max();
+    let directory = options.postgres.clone().or(newest);
+    Ok(std::path::absolute(directory.context(
+        "PostgreSQL was not found; install it or set --postgres",
+    )?)?)
+}
+
+/// Starts the primary and the standbys, and creates the table.
+pub async fn start(options: &Options) -> Result<Group> {
+    let mut group = Group::empty(System::Postgres, options)?;
+    let (programs, directory) = (programs(options)?, group.directory.path().to_owned());
+    let root = directory.metadata()?.uid() == 0;
+    if root {
+        std::os::unix::fs::chown(&directory, Some(NOBODY), Some(NOBODY))?;
+    }
+    let command = |program: &str, node: usize| {
+        let mut command = process::command(&programs.join(program));
+        command
+            .current_dir(&directory)
+            .args(["-D", &node.to_string()]);
+        if root {
+            command.uid(NOBODY).gid(NOBODY);
+        }
+        command
+    };
+    for node in 0..3 {
+        match group.ports.first() {
+            None => process::output(command("initdb", node).args([
+                "--username=bench",
+                "--auth=trust",
+                "--locale=C",
+            ])),
+            Some(primary) => process::output(
+                command("pg_basebackup", node)
+                    .args(["--write-recovery-conf", "--checkpoint=fast"])
+                    .arg(format!("--dbname=host=127.0.0.1 port={primary} user=bench")),
+            ),
+        }?;
+        let port = free_port()?;
+        let mut server = command("postgres", node);
+        server.args(SETTINGS).arg(format!("--port={port}"));
+        group.add(server, port).await?;
+        group
+            .wait("startup", async || Session::open(port).await)
+            .await?;
+    }
+    let mut session = Session::open(group.ports[group.leader().await?]).await?;
+    session
+        .query("CREATE TABLE kv (k text PRIMARY KEY, v text NOT NULL)")
+        .await?;
+    Ok(group)
+}
+
+/// Fails unless both standbys take part in the commit quorum.
+pub async fn check_standbys(port: u16) -> Result<()> {
+    let sql = "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'quorum' AND state = 'streaming'";
+    let count = Session::open(port).await?.query(sql).await?;
+    ensure!(count == "2", "{count} of 2 standbys are streaming");
+    Ok(())
+}
+
+/// Loads the keys and returns the number stored.
+pub async fn fill(port: u16, keys: u32) -> Result<u32> {
+    let mut session = Session::open(port).await?;
+    let rows =
+        format!("SELECT 'k' || i, lpad(i::text, 64, 'x') FROM generate_series(0, {keys} - 1) i");
+    session.query(&format!("INSERT INTO kv {rows}")).await?;
+    session.query("VACUUM ANALYZE kv").await?;
+    Ok(session.query("SELECT count(*) FROM kv").await?.parse()?)
+}
+
+/// Counts WAL fsyncs. Backends publish statistics lazily, so each is told to do so first.
+pub async fn counters(port: u16, clients: &mut [Client]) -> Result<Counters> {
+    for client in clients {
+        if let Client::Postgres(session) = client {
+            session.query("SELECT pg_stat_force_next_flush()").await?;
+        }
+    }
+    // The column exists only up to PostgreSQL 17.
+    let sql = "SELECT to_json(w) ->> 'wal_sync' FROM pg_stat_wal w";
+    let fsyncs = Session::open(port).await?.query(sql).await?.parse().ok();
+    Ok(Counters {
+        fsyncs,
+        ..Counters::default()
+    })
+}
