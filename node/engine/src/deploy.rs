@@ -14,6 +14,7 @@ use crate::{
     error::ViewError,
 };
 
+pub use active::ActiveCache;
 pub(crate) use build::Step;
 pub use build::{Build, FailedBuild, failed, pending};
 pub use compare::{Difference, Impact, compare};
@@ -209,6 +210,7 @@ pub fn sweep(view: &dyn View, most: usize) -> Result<Option<Patch>, ViewError> {
     sweep::sweep(view, most)
 }
 
+mod active;
 mod build;
 mod compare;
 mod diff;

@@ -7,8 +7,8 @@
 //!    patches that are not applied yet, mutations side by side. They are certified in the same
 //!    order: one whose reads were written meanwhile is prepared again. One that fails leaves a
 //!    gap in the revisions.
-//! 3. Certified works fill a batch. It is proposed when no other one is being flushed, or when
-//!    it is full; at most a few are unacknowledged.
+//! 3. Validated commands fill a batch. It is proposed when it is full, or when no other batch is
+//!    being flushed and it has finished lingering. At most a few batches are unacknowledged.
 //! 4. Callers are answered when their batch is applied. What was judged on unapplied patches,
 //!    refusals included, waits for those; what wrote nothing is answered once the leadership is
 //!    confirmed.
@@ -97,6 +97,7 @@ pub struct Lane {
     key_of: BTreeMap<JobId, Bytes>,
     last_number: u64,
     woken_ms: Option<u64>,
+    linger_ms: u64,
 }
 
 impl Lane {
@@ -114,7 +115,16 @@ impl Lane {
             key_of: BTreeMap::new(),
             last_number: 0,
             woken_ms: None,
+            linger_ms: 0,
         }
+    }
+
+    /// Keeps a batch of mutations open for up to `ms` while other calls are in progress. A lone
+    /// call never waits, and a slow one delays finished calls by at most `ms`.
+    #[must_use]
+    pub fn with_linger(mut self, ms: u64) -> Self {
+        self.linger_ms = ms;
+        self
     }
 
     /// Whether a work under this receipt's record key is under way.
@@ -188,7 +198,7 @@ impl Lane {
             Event::Deadline => self.woken_ms = None,
         }
         self.expire(now, &mut out);
-        self.propose(&mut out);
+        self.propose(now, &mut out);
         self.admit(now, &mut out);
         self.wake(now, &mut out);
         out
@@ -302,6 +312,8 @@ impl Lane {
             self.filling.push_back(Batch {
                 kind,
                 patches: Vec::new(),
+                layers: Vec::new(),
+                opened_ms: now.mono_ms,
                 bytes: 0,
                 revision: drawn.revision,
                 stamp_ms: drawn.now_ms,
@@ -310,7 +322,7 @@ impl Lane {
         }
         if let Some(batch) = self.filling.back_mut() {
             batch.bytes += patch.size() + unkept;
-            batch.patches.push(patch);
+            batch.push(patch);
             batch.revision = drawn.revision;
             batch.stamp_ms = drawn.now_ms;
             batch.verdicts.push((job, verdict));
@@ -459,13 +471,23 @@ impl Lane {
         self.queue.retain(|(job, _)| !dropped.contains(job));
     }
 
-    fn propose(&mut self, out: &mut Vec<Effect>) {
+    /// The time until which the open batch waits for more mutations, if it does.
+    fn lingers_until(&self, now: Now) -> Option<u64> {
+        let batch = self
+            .filling
+            .front()
+            .filter(|b| b.kind == EntryKind::Mutations)?;
+        let idle = self.queue.is_empty() && self.preparing.is_empty() && self.proposed.is_empty();
+        Some(batch.opened_ms + self.linger_ms).filter(|until| !idle && now.mono_ms < *until)
+    }
+
+    fn propose(&mut self, now: Now, out: &mut Vec<Effect>) {
         let Some(term) = self.term() else { return };
         while let Some(first) = self.filling.front() {
             let flushing = self.proposed.iter().any(|p| !p.flushed);
             let closed = self.filling.len() > 1 || first.bytes >= self.settings.batch_bytes;
             let room = self.proposed.len() < self.settings.unacknowledged;
-            if !room || (flushing && !closed) {
+            if !room || (!closed && (flushing || self.lingers_until(now).is_some())) {
                 return;
             }
             let id = BatchId(self.number());
@@ -540,16 +562,17 @@ impl Lane {
         let proposed = self.proposed.iter().map(|p| &p.batch);
         proposed
             .chain(&self.filling)
-            .flat_map(|b| b.patches.iter().cloned())
+            .flat_map(|b| b.layers.iter().cloned())
             .collect()
     }
 
-    /// Asks to be woken at the first deadline or trim, unless an earlier wake is set.
+    /// Sets a timer for the next deadline, trim or batch, unless an earlier one is set.
     /// A trim that is due already waits for the work under preparation, not for the clock.
     fn wake(&mut self, now: Now, out: &mut Vec<Effect>) {
         let trim = self.leading.as_ref().map(|l| l.trim_at_ms);
         let trim = trim.filter(|at| *at > now.mono_ms);
-        let next = self.waiting.first_deadline().into_iter().chain(trim).min();
+        let times = [self.waiting.first_deadline(), trim, self.lingers_until(now)];
+        let next = times.into_iter().flatten().min();
         let Some(at) = next.filter(|at| *at < u64::MAX) else {
             return;
         };

@@ -115,7 +115,8 @@ pub async fn until<F: Future>(clock: &dyn Clock, deadline: Mono, future: F) -> O
     tokio::select! {
         biased;
         output = future => Some(output),
-        () = clock.sleep_until(deadline) => None,
+        // Created lazily: most futures are ready at once.
+        () = async { clock.sleep_until(deadline).await } => None,
     }
 }
 

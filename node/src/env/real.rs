@@ -157,6 +157,7 @@ impl Lanes for RealLanes {
             return Err(LaneGone(id));
         }
         state.jobs.push_back(job);
+        drop(state);
         lane.wake.notify_one();
         Ok(())
     }

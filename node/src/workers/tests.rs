@@ -1,4 +1,4 @@
-use std::sync::mpsc;
+use std::{sync::mpsc, time::Duration};
 
 use flower_store::RealDisk;
 
@@ -124,7 +124,7 @@ async fn a_stuck_thread_is_replaced_and_its_bundle_gets_one_worker() {
     let end = late(&env);
     let one =
         tokio::spawn(async move { one.run(Purpose::Query, Some("hostile"), end, first.0).await });
-    while workers.0.penalty.available_permits() > 0 {
+    while !workers.0.pool.lock().runs_penalised() {
         tokio::task::yield_now().await;
     }
     let soon = env.clock.mono() + Duration::from_millis(10);

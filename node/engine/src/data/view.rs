@@ -93,6 +93,23 @@ impl Patch {
         Some(self.writes[at].value.as_ref())
     }
 
+    /// The combined effect of this patch and a later one.
+    #[must_use]
+    pub fn then(&self, later: &Self) -> Self {
+        let mut writes = Vec::with_capacity(self.writes.len() + later.writes.len());
+        let mut earlier = self.writes.iter().peekable();
+        for write in &later.writes {
+            let key = (write.space, &write.key);
+            while let Some(before) = earlier.next_if(|w| (w.space, &w.key) < key) {
+                writes.push(before.clone());
+            }
+            earlier.next_if(|w| (w.space, &w.key) == key);
+            writes.push(write.clone());
+        }
+        writes.extend(earlier.cloned());
+        Self { writes }
+    }
+
     /// The writes of a key range.
     fn range(&self, space: Space, from: Bound<&[u8]>, to: Bound<&[u8]>) -> &[Write] {
         let writes = &self.writes;

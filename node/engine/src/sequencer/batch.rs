@@ -27,6 +27,9 @@ pub(super) enum Verdict {
 pub(super) struct Batch {
     pub(super) kind: EntryKind,
     pub(super) patches: Vec<Arc<Patch>>,
+    /// The same writes, merged into a few patches that are quick to search.
+    pub(super) layers: Vec<Arc<Patch>>,
+    pub(super) opened_ms: u64,
     pub(super) bytes: u64,
     pub(super) revision: Revision,
     pub(super) stamp_ms: u64,
@@ -42,7 +45,21 @@ pub(super) struct Proposed {
     pub(super) batch: Batch,
 }
 
+/// Layers with more writes than this are not merged further.
+const LAYER_WRITES: usize = 512;
+
 impl Batch {
+    /// Adds a patch. Merging layers of similar size keeps their number logarithmic.
+    pub(super) fn push(&mut self, mut patch: Arc<Patch>) {
+        self.patches.push(patch.clone());
+        while let len @ ..=LAYER_WRITES = patch.writes().len()
+            && let Some(below) = self.layers.pop_if(|below| below.writes().len() < 2 * len)
+        {
+            patch = Arc::new(below.then(&patch));
+        }
+        self.layers.push(patch);
+    }
+
     /// The entry: the patches, then one that moves revision and stamp.
     pub(super) fn entry(&self) -> Entry {
         let mut mark = PatchBuilder::new();

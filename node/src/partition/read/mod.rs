@@ -95,12 +95,15 @@ impl Reader {
     /// quorum can tell, and there may be none for long. What is applied already is a whole state
     /// that the group had, and `local` asks for no more.
     async fn is_ready(&self, class: ReadClass, deadline: Mono) -> bool {
+        let mut recovered = self.consensus.recovered();
+        if *recovered.borrow() {
+            return true;
+        }
         let suffices = class == ReadClass::Local && self.consensus.view().applied().is_some();
         let patience = match suffices {
             true => deadline.min(self.consensus.opened() + LEADERLESS),
             false => deadline,
         };
-        let mut recovered = self.consensus.recovered();
         let recovery = recovered.wait_for(|recovered| *recovered);
         let recovered = matches!(self.env.until(patience, recovery).await, Some(Ok(_)));
         recovered || patience < deadline

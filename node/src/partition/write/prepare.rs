@@ -101,15 +101,20 @@ fn refuse(problem: Problem) -> Prepared {
 }
 
 /// The application that mutations run in, or why none is taken now.
-fn application(view: &dyn View) -> Result<Result<String, Problem>, ViewError> {
+fn application(
+    isolates: &mut Isolates,
+    view: &dyn View,
+) -> Result<Result<String, Problem>, ViewError> {
     if view.get(Space::Meta, meta::FORMED)?.is_none() {
         return Ok(Err(not_formed()));
     }
     if let Some(problem) = import::under_way(view)? {
         return Ok(Err(problem));
     }
-    let active = deploy::active(view)?;
-    Ok(active.map(|(hash, ..)| hash).ok_or_else(no_application))
+    let active = isolates.active.get(view)?;
+    Ok(active
+        .map(|(hash, _)| String::from(&*hash))
+        .ok_or_else(no_application))
 }
 
 fn mutate(
@@ -134,7 +139,7 @@ fn mutate(
             return Ok((Prepared::Answer(replay), None));
         }
     }
-    let hash = match application(&*view)? {
+    let hash = match application(isolates, &*view)? {
         Ok(hash) => hash,
         Err(problem) => return Ok((refuse(problem), None)),
     };

@@ -154,6 +154,14 @@ mod tests {
 
     proptest! {
         #[test]
+        fn a_merged_patch_has_the_last_write_of_each_key(all in patches()) {
+            let mut expected = PatchBuilder::new();
+            all.iter().for_each(|patch| expected.add(PatchBuilder::from(&**patch)));
+            let merged = all.iter().fold(Patch::default(), |merged, patch| merged.then(patch));
+            prop_assert_eq!(merged, expected.seal());
+        }
+
+        #[test]
         fn patches_over_a_view_read_as_if_they_were_applied(
             all in patches(), below in 0_usize..6, from in bound(), to in bound(), most in 1_usize..20,
         ) {

@@ -3,6 +3,7 @@
 //! watches leave workers to calls. Decides nothing about freshness: the view is given.
 
 mod canonical;
+mod evaluate;
 mod pace;
 
 use std::{
@@ -14,23 +15,22 @@ use std::{
 };
 
 use flower_api::wire::{Problem, code};
-use flower_engine::{CallError, ReadSetBuilder, Space, View, deploy, key::meta};
+use flower_engine::deploy::ActiveCache;
 use flower_store::StateView;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
-use tracing::Instrument;
 
 use crate::{
     consensus::Consensus,
     env::{Env, Mono},
     net::share::Share,
     partition::write::prepare::no_application,
-    workers::{Call, Isolates, Purpose, Workers, no_worker},
+    workers::{Workers, no_worker},
 };
 
 use super::shared::{
     board::Next,
-    evaluation::{read_stamp, unreadable},
+    evaluation::unreadable,
     hub::{Bounds, Hub},
 };
 
@@ -38,6 +38,7 @@ pub use super::shared::board::{Answered, Board, Landed};
 pub use super::shared::cache::CacheStats;
 pub use super::shared::key::{Etag, Key, Outcome, is_named};
 pub use canonical::canonical;
+use evaluate::Evaluation;
 use pace::Pace;
 
 /// How long an evaluation for watches may wait for a worker.
@@ -52,6 +53,7 @@ struct Inner {
     consensus: Consensus,
     workers: Workers,
     board: Mutex<Board>,
+    active: Mutex<ActiveCache>,
     /// Evaluations for watches at a time.
     room: Arc<Semaphore>,
     pace: Mutex<Pace>,
@@ -76,6 +78,7 @@ impl Queries {
             consensus: consensus.clone(),
             workers: workers.clone(),
             board: Mutex::new(Board::new(cache_bytes, hub)),
+            active: Mutex::default(),
             room: Arc::new(Semaphore::new(room)),
             pace: Mutex::new(Pace::default()),
             evaluations: AtomicU64::new(0),
@@ -133,19 +136,12 @@ impl Queries {
                 }
                 Next::Join(landing) => (landing, false),
                 Next::Fly(flight, landing) => {
-                    let (queries, key, view) = (self.clone(), key.clone(), view.clone());
-                    let share = share.clone();
-                    let flown = async move {
-                        let flown = queries.evaluate(&key, &deployment, &view, deadline).await;
-                        let landed = flown.map(|outcome| landed(outcome, &view, &deployment));
-                        queries.keep(&key, &landed, false);
-                        queries.board().land(&key, flight, landed);
-                        // The arguments were here, whether or not their caller still was.
-                        drop(share);
+                    let query = Evaluation {
+                        key: key.clone(),
+                        deployment,
+                        view: view.clone(),
                     };
-                    // What it logs belongs to the call that began it.
-                    let flown = flown.in_current_span();
-                    self.0.env.tasks.spawn_brief("query", flown);
+                    self.start_shared(query, flight, share.clone(), deadline);
                     (landing, true)
                 }
             };
@@ -294,60 +290,10 @@ impl Queries {
     /// # Errors
     /// `no-application`.
     pub fn deployment(&self, view: &StateView) -> Result<Arc<str>, Box<Problem>> {
-        let active = deploy::active(view).map_err(|e| unreadable(&self.0.env.tasks, &e))?;
-        let (hash, ..) = active.ok_or_else(|| Box::new(no_application()))?;
-        Ok(hash.into())
+        let active = self.0.active.lock().get(view);
+        let active = active.map_err(|e| unreadable(&self.0.env.tasks, &e))?;
+        Ok(active.ok_or_else(|| Box::new(no_application()))?.0)
     }
-
-    async fn evaluate(
-        &self,
-        key: &Key,
-        deployment: &Arc<str>,
-        view: &Arc<StateView>,
-        deadline: Mono,
-    ) -> Result<Arc<Outcome>, Box<Problem>> {
-        let inner = &self.0;
-        let revision = view.revision();
-        let stamp = read_stamp(&inner.env, "query", revision);
-        inner.evaluations.fetch_add(1, Ordering::Relaxed);
-        let (asked, hash, seen) = (key.clone(), deployment.clone(), view.clone());
-        let work = move |isolates: &mut Isolates, deadline: &_| {
-            let call = Call {
-                hash: &hash,
-                purpose: Purpose::Query,
-                name: &asked.name,
-                args: &asked.args,
-                view: seen as Arc<dyn View>,
-                stamp,
-            };
-            let ended = isolates.evaluate(call, deadline);
-            (ended, isolates.take_failed_reads())
-        };
-        let ran = inner
-            .workers
-            .run(Purpose::Query, Some(deployment), deadline, work)
-            .await;
-        let (result, reads) = match ran {
-            Ok((Ok(done), _)) => (Ok(done.result), Some(done.reads)),
-            Ok((Err(CallError::Refused(problem) | CallError::Fault(problem)), reads)) => {
-                let reads = reads.or_else(|| (problem.status < 500).then(declared_only));
-                (Err(problem), reads)
-            }
-            Ok((Err(CallError::Storage(error)), _)) => {
-                return Err(unreadable(&inner.env.tasks, &error));
-            }
-            Err(problem) if problem.code == code::BUDGET => (Err(*problem), None),
-            Err(problem) => return Err(problem),
-        };
-        Ok(Arc::new(Outcome::new(key, result, reads)))
-    }
-}
-
-/// Refused for what the deployment declares: nothing else was read.
-fn declared_only() -> flower_engine::ReadSet {
-    let mut reads = ReadSetBuilder::default();
-    reads.record(Space::Meta, meta::ACTIVE);
-    reads.finish()
 }
 
 /// Where a view stands in the log.

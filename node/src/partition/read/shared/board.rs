@@ -2,7 +2,7 @@
 //! so that cache, hub and evaluations never disagree. Pure but for the channels that it keeps.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
@@ -60,7 +60,7 @@ pub struct Board {
     /// What is watched.
     pub hub: Hub,
     /// Evaluations that calls may share.
-    flights: BTreeMap<Key, Flight>,
+    flights: HashMap<Key, Flight>,
     /// Evaluations for watches, by the position of their view.
     queue: BTreeMap<(Key, u64), Landing>,
     /// Functions into whose results the time or a random number went.
@@ -94,7 +94,7 @@ impl Board {
         Self {
             cache: Cache::new(cache_bytes),
             hub,
-            flights: BTreeMap::new(),
+            flights: HashMap::new(),
             queue: BTreeMap::new(),
             volatile: BTreeSet::new(),
             last_flight: 0,

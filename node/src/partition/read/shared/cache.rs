@@ -3,7 +3,10 @@
 //! unused before the others. Of a watched query, what it read outlives its result: a watch that
 //! does not know it has to look again after every write. Evaluates nothing.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
 use super::key::{Key, Outcome};
 use crate::consensus::storage::recent::{Ring, Touched};
@@ -41,7 +44,8 @@ pub enum Found {
 #[derive(Debug)]
 pub struct Cache {
     limit: u64,
-    entries: BTreeMap<Key, Entry>,
+    /// Boxed, so that spare capacity costs little.
+    entries: HashMap<Key, Box<Entry>>,
     /// Who goes first.
     order: BTreeMap<Rank, Key>,
     ticks: u64,
@@ -91,7 +95,7 @@ impl Cache {
     pub fn new(limit: u64) -> Self {
         Self {
             limit,
-            entries: BTreeMap::new(),
+            entries: HashMap::new(),
             order: BTreeMap::new(),
             ticks: 0,
             stats: CacheStats::default(),
@@ -166,7 +170,7 @@ impl Cache {
             bare,
             rank: (Kept::of(watched), self.ticks),
         };
-        self.insert(key, entry);
+        self.insert(key, Box::new(entry));
         if bytes > largest || outcome.is_shaky() {
             self.release(key);
         }
@@ -221,19 +225,19 @@ impl Cache {
     fn rank(&mut self, key: &Key, kept: Kept) {
         self.ticks += 1;
         if let Some(entry) = self.entries.get_mut(key) {
-            self.order.remove(&entry.rank);
+            let stored = self.order.remove(&entry.rank);
             entry.rank = (kept, self.ticks);
-            self.order.insert(entry.rank, key.clone());
+            self.order.extend(stored.map(|key| (entry.rank, key)));
         }
     }
 
-    fn insert(&mut self, key: &Key, entry: Entry) {
+    fn insert(&mut self, key: &Key, entry: Box<Entry>) {
         self.stats.bytes += entry.bytes;
         self.order.insert(entry.rank, key.clone());
         self.entries.insert(key.clone(), entry);
     }
 
-    fn remove(&mut self, key: &Key) -> Option<Entry> {
+    fn remove(&mut self, key: &Key) -> Option<Box<Entry>> {
         let entry = self.entries.remove(key)?;
         self.order.remove(&entry.rank);
         self.stats.bytes -= entry.bytes;

@@ -1,4 +1,4 @@
-//! What a query is known by, and what its result is known by.
+//! Query cache keys and ETags.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -8,7 +8,7 @@ use flower_engine::ReadSet;
 use sha2::{Digest, Sha256};
 
 /// A query with its arguments, which are in canonical form.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
     /// The function.
     pub name: Arc<str>,
@@ -44,7 +44,9 @@ impl Etag {
 
 impl fmt::Display for Etag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "\"{}\"", hex::encode(self.0))
+        let mut text = [b'"'; 34];
+        hex::encode_to_slice(self.0, &mut text[1..33]).map_err(|_| fmt::Error)?;
+        f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
     }
 }
 

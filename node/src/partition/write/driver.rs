@@ -1,0 +1,292 @@
+//! Feeds events to the sequencer and runs its effects. Any thread may do so, under the writer's
+//! lock, so nothing here waits or needs the async runtime.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+    time::Duration,
+};
+
+use bytes::Bytes;
+use flower_api::wire::Problem;
+use flower_engine::{
+    Deadline, EntryKind, Overlay, Patch, View, ViewError,
+    key::meta,
+    sequencer::{Drawn, Effect, Event, JobId, Lane, Now, Prepared, Refusal, Reply, Ticket, Work},
+};
+use rand::RngCore;
+use tokio::sync::{mpsc, oneshot, watch};
+use tracing::Span;
+
+use super::{Deferred, Writer, WriterParts, prepare, proposer::ToPropose};
+use crate::{
+    consensus::Leadership,
+    env::{Fatal, Mono},
+    net::share::Share,
+    workers::{Isolates, Purpose, Request},
+};
+
+/// How long a command may wait for a worker; longer than any call may run.
+const WORKER_LIMIT: Duration = Duration::from_secs(60);
+
+/// A caller, and the receipt's record key of the mutation that it is the first to call.
+struct Waiting {
+    answer: oneshot::Sender<Result<Reply, Refusal>>,
+    deadline: Mono,
+    first_of: Option<Bytes>,
+    /// Of what its work takes up.
+    _share: Share,
+}
+
+/// The receipt's record key of a mutation.
+fn record_key(work: &Work) -> Option<Bytes> {
+    match work {
+        Work::Mutate(call) => Some(call.scope.record_key(&call.key)),
+        _ => None,
+    }
+}
+
+/// The sequencer and its callers.
+pub(super) struct Driver {
+    pub lane: Lane,
+    parts: WriterParts,
+    writer: Writer,
+    waiting: BTreeMap<Ticket, Waiting>,
+    /// Spans of the callers whose mutations are under way, by the receipt's record key.
+    spans: HashMap<Bytes, Span>,
+    last_ticket: u64,
+    /// The leadership that the lane was last told of.
+    led: Option<Leadership>,
+    /// Counts what the lane was told to lead.
+    epoch: u64,
+    leadership: watch::Receiver<Option<Leadership>>,
+    deferred: mpsc::UnboundedSender<Deferred>,
+    proposals: mpsc::UnboundedSender<ToPropose>,
+}
+
+impl Driver {
+    pub fn new(
+        lane: Lane,
+        parts: WriterParts,
+        writer: Writer,
+        proposals: mpsc::UnboundedSender<ToPropose>,
+        deferred: mpsc::UnboundedSender<Deferred>,
+    ) -> Self {
+        Self {
+            lane,
+            leadership: parts.consensus.leadership(),
+            parts,
+            writer,
+            waiting: BTreeMap::new(),
+            spans: HashMap::new(),
+            last_ticket: 0,
+            led: None,
+            epoch: 0,
+            deferred,
+            proposals,
+        }
+    }
+
+    /// Tells the lane of a leadership that began or ended. A leadership that the lane gave up
+    /// by itself, because a batch found no quorum in time, is taken up again once nothing of
+    /// it is open.
+    pub fn follow(&mut self) -> Result<(), Fatal> {
+        let now = *self.leadership.borrow();
+        match (now, self.led) {
+            (Some(lead), led) if led != Some(lead) => self.gain(lead),
+            (Some(lead), _) if self.lane.term().is_none() && self.lane.unacknowledged() == 0 => {
+                self.gain(lead)
+            }
+            (None, Some(_)) => {
+                self.led = None;
+                self.step(Event::LostLeadership)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn gain(&mut self, lead: Leadership) -> Result<(), Fatal> {
+        let view = self.parts.consensus.view();
+        let read = || {
+            Ok((
+                prepare::revision(&*view)?,
+                prepare::number(&*view, meta::STAMP)?,
+            ))
+        };
+        let (revision, stamp_ms) = read().map_err(|e: ViewError| Fatal::new(e.to_string()))?;
+        let role = format!("leadership {}", lead.term());
+        let seed = self.parts.env.seeds.child(&role).rng().next_u64();
+        self.led = Some(lead);
+        self.epoch += 1;
+        self.step(Event::LeaderGained {
+            term: lead.term(),
+            revision,
+            stamp_ms,
+            seed,
+        })
+    }
+
+    pub fn submit(
+        &mut self,
+        work: Work,
+        share: Share,
+        deadline: Mono,
+        answer: oneshot::Sender<Result<Reply, Refusal>>,
+    ) -> Result<(), Fatal> {
+        self.last_ticket += 1;
+        let ticket = Ticket(self.last_ticket);
+        let first_of = record_key(&work).filter(|key| !self.spans.contains_key(key));
+        if let Some(key) = &first_of {
+            self.spans.insert(key.clone(), Span::current());
+        }
+        let waiting = Waiting {
+            answer,
+            deadline,
+            first_of,
+            _share: share,
+        };
+        self.waiting.insert(ticket, waiting);
+        self.step(Event::Arrived {
+            ticket,
+            work,
+            deadline_ms: deadline.ms(),
+        })
+    }
+
+    pub fn step(&mut self, event: Event) -> Result<(), Fatal> {
+        let clock = &self.parts.env.clock;
+        let now = Now {
+            mono_ms: clock.mono().ms(),
+            wall_ms: clock.wall_ms(),
+        };
+        let before = self.lane.conflicts();
+        for effect in self.lane.step(event, now) {
+            self.run_effect(effect)?;
+        }
+        self.parts.metrics.conflicts(self.lane.conflicts() - before);
+        Ok(())
+    }
+
+    fn run_effect(&mut self, effect: Effect) -> Result<(), Fatal> {
+        match effect {
+            Effect::Prepare {
+                job,
+                work,
+                drawn,
+                overlay,
+            } => self.prepare(job, work, drawn, overlay),
+            Effect::Propose { term, batch, entry } => {
+                let Some(lead) = self.led.filter(|lead| lead.term() == term) else {
+                    return Err(Fatal::new(
+                        "leadership changed before the batch was proposed",
+                    ));
+                };
+                if entry.kind == EntryKind::Mutations {
+                    // The last patch is the batch's own mark.
+                    let mutations = entry.patches.len().saturating_sub(1);
+                    self.parts.metrics.batch(mutations, entry.size());
+                }
+                let to_propose = ToPropose {
+                    lead,
+                    epoch: self.epoch,
+                    batch,
+                    entry,
+                };
+                // The proposer ends only when the node does.
+                let _ = self.proposals.send(to_propose);
+            }
+            Effect::Reply { ticket, reply } => self.answer(ticket, Ok(reply)),
+            Effect::Refuse { ticket, refusal } => self.answer(ticket, Err(refusal)),
+            Effect::Confirm {
+                ticket,
+                term,
+                judged,
+            } => self.confirm(ticket, term, judged),
+            Effect::WakeAt { mono_ms } => {
+                let at = Mono(Duration::from_millis(mono_ms));
+                let _ = self.deferred.send(Deferred::WakeAt(at));
+            }
+            Effect::DropSpeculation => self.parts.workers.forget_speculation(),
+        }
+        Ok(())
+    }
+
+    fn answer(&mut self, ticket: Ticket, answer: Result<Reply, Refusal>) {
+        if let Some(waiting) = self.done(ticket) {
+            // A caller that went away needs no answer.
+            let _ = waiting.answer.send(answer);
+        }
+    }
+
+    /// Answers a caller with what was judged, if this node still leads. The lane does not wait.
+    fn confirm(&mut self, ticket: Ticket, term: u64, judged: Result<Reply, Box<Problem>>) {
+        let Some(waiting) = self.done(ticket) else {
+            return;
+        };
+        let consensus = self.parts.consensus.clone();
+        let confirmation = async move {
+            let answer = match consensus.still_leads(term, waiting.deadline).await {
+                true => judged.map_err(Refusal::Problem),
+                false => Err(Refusal::NotLeading),
+            };
+            let _ = waiting.answer.send(answer);
+        };
+        let _ = self
+            .deferred
+            .send(Deferred::Confirm(Box::pin(confirmation)));
+    }
+
+    /// A caller that the lane is done with.
+    fn done(&mut self, ticket: Ticket) -> Option<Waiting> {
+        let waiting = self.waiting.remove(&ticket)?;
+        if let Some(key) = &waiting.first_of {
+            self.spans.remove(key);
+        }
+        Some(waiting)
+    }
+
+    /// Queues a command for a worker. The view must be taken now: a later one could contain
+    /// writes newer than the overlay. Overlaying a patch that it already contains is harmless.
+    fn prepare(&self, job: JobId, work: Arc<Work>, drawn: Drawn, overlay: Vec<Arc<Patch>>) {
+        let newest: Arc<dyn View> = self.parts.consensus.view();
+        let (workers, writer) = (&self.parts.workers, self.writer.clone());
+        let span = record_key(&work).and_then(|key| self.spans.get(&key).cloned());
+        let request = Request {
+            wall: match *work {
+                Work::Mutate(_) => workers.call_limit(),
+                _ => workers.backfill_limit(),
+            },
+            purpose: Purpose::Mutation,
+            bundle: None,
+            deadline: self.parts.env.clock.mono() + WORKER_LIMIT,
+            span: span.unwrap_or_else(Span::none),
+        };
+        let (metrics, retention_ms) = (self.parts.metrics.clone(), self.parts.retention_ms);
+        let run = move |isolates: &mut Isolates, deadline: &Deadline| {
+            let view: Arc<dyn View> = match overlay.is_empty() {
+                true => newest,
+                false => Arc::new(Overlay::new(newest, overlay)),
+            };
+            let done = prepare::prepare(isolates, view, &work, drawn, retention_ms, deadline);
+            if let Some(cost) = isolates.take_cost() {
+                metrics.propagation(&cost);
+            }
+            done
+        };
+        // Fails only during shutdown, which fails every waiting call.
+        let _ = workers.submit(request, run, move |prepared| {
+            writer.drive(|driver| {
+                let (outcome, reads) = match prepared {
+                    Ok(outcome) => outcome.map_err(|error| Fatal::new(error.to_string()))?,
+                    // An empty read set: a call that timed out is not retried after a conflict.
+                    Err(problem) => (Prepared::Refuse(problem), Some(Arc::default())),
+                };
+                driver.step(Event::Prepared {
+                    job,
+                    outcome,
+                    reads,
+                })
+            });
+        });
+    }
+}

@@ -1,0 +1,94 @@
+//! Proposes batches in order and reports their progress to the sequencer.
+
+use std::time::Duration;
+
+use flower_engine::{
+    Entry,
+    sequencer::{BatchFailure, BatchId, Event},
+};
+use tokio::sync::mpsc;
+
+use super::{Writer, WriterParts};
+use crate::{
+    consensus::{Leadership, ProposeError},
+    env::Fatal,
+};
+
+/// How long a batch may wait to enter the log while a new leader waits for a quorum.
+const PROPOSE_LIMIT: Duration = Duration::from_secs(5);
+
+pub(super) struct ToPropose {
+    pub lead: Leadership,
+    pub epoch: u64,
+    pub batch: BatchId,
+    pub entry: Entry,
+}
+
+/// Proposes batches in the order in which they were closed. After one that is not done,
+/// nothing more of the same epoch is proposed: what was built on it must not enter the log.
+pub(super) async fn proposer(
+    parts: WriterParts,
+    mut to_propose: mpsc::UnboundedReceiver<ToPropose>,
+    writer: Writer,
+) -> Result<(), Fatal> {
+    let mut broken = 0;
+    loop {
+        let next = tokio::select! {
+            biased;
+            () = parts.env.tasks.stopping() => return Ok(()),
+            next = to_propose.recv() => next,
+        };
+        let Some(next) = next else { return Ok(()) };
+        let batch = next.batch;
+        let proposed = if next.epoch == broken {
+            Err(ProposeError::NotDone { leader: None })
+        } else {
+            let deadline = parts.env.clock.mono() + PROPOSE_LIMIT;
+            parts
+                .consensus
+                .propose(&next.lead, next.entry, deadline)
+                .await
+        };
+        let why = match proposed {
+            Ok(proposal) => {
+                follow_batch(&parts, &writer, batch, proposal);
+                continue;
+            }
+            Err(ProposeError::Fatal(fatal)) => return Err(fatal),
+            Err(ProposeError::NotDone { .. }) => BatchFailure::NotDone,
+            Err(ProposeError::Unknown) => BatchFailure::Unknown,
+        };
+        broken = next.epoch;
+        writer.event(Event::Failed { batch, why });
+    }
+}
+
+/// Tells the lane when a batch that has its place in the log is flushed, and applied.
+fn follow_batch(
+    parts: &WriterParts,
+    writer: &Writer,
+    batch: BatchId,
+    proposal: crate::consensus::Proposal,
+) {
+    let (flushed, applied) = (proposal.flushed, proposal.applied);
+    let tell = writer.clone();
+    let tasks = parts.env.tasks.clone();
+    parts.env.tasks.spawn_brief("flushed", async move {
+        if flushed.wait().await {
+            tell.event(Event::Flushed { batch });
+        }
+    });
+    let tell = writer.clone();
+    parts.env.tasks.spawn_brief("applied", async move {
+        let event = match applied.wait().await {
+            Ok(_) => Event::Applied { batch },
+            Err(ProposeError::Fatal(fatal)) => return tasks.fail(fatal),
+            // It had its place in the log: another leader may have kept it.
+            Err(ProposeError::NotDone { .. } | ProposeError::Unknown) => Event::Failed {
+                batch,
+                why: BatchFailure::Unknown,
+            },
+        };
+        tell.event(event);
+    });
+}

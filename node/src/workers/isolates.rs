@@ -1,0 +1,291 @@
+//! The JavaScript isolates that a worker keeps between calls.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+use flower_api::{Revision, wire::code};
+use flower_engine::{
+    BundleError, CallError, Cost, Deadline, Deployment, Evaluated, Isolate, Limits, PatchBuilder,
+    ReadSet, Stamp, View, ViewError,
+    deploy::{self, ActiveCache, PageTask},
+    import::Roots,
+    js,
+};
+use parking_lot::Mutex;
+
+use super::{Purpose, problems::internal};
+use crate::env::{Clock, LaneLocal, Mono};
+
+/// State that a worker thread shares with the supervisor.
+#[derive(Default)]
+pub(super) struct Desk {
+    pub heap_bytes: AtomicU64,
+    /// Hash of the running bundle.
+    pub bundle: Mutex<Option<String>>,
+    /// The error message of an interrupted call.
+    pub stopped: Mutex<Option<String>>,
+    /// Whether responses include uncaught exceptions.
+    pub tells: AtomicBool,
+    /// Whether to drop the isolates before the next call.
+    pub reset: AtomicBool,
+    /// Whether the worker is loading a bundle, and when that last changed.
+    pub loading: Mutex<(bool, Mono)>,
+}
+
+impl Desk {
+    /// Drops the worker's isolates if that was requested. Runs on its thread.
+    pub fn apply_reset(&self, local: &mut LaneLocal) {
+        if self.reset.swap(false, Ordering::Relaxed) {
+            local.clear();
+            self.heap_bytes.store(0, Ordering::Relaxed);
+        }
+    }
+
+    /// Whoever waits for a call that was stopped at its deadline is told what it was doing.
+    fn note<T>(&self, ended: &Result<T, CallError>, deadline: &Deadline) {
+        if let Err(CallError::Refused(problem)) = ended
+            && problem.code == code::BUDGET
+            && deadline.passed()
+        {
+            *self.stopped.lock() = Some(problem.detail.clone());
+        }
+    }
+}
+
+/// The isolates that a worker keeps, of the deployment that it ran last, and of one that is
+/// being built.
+pub struct Isolates {
+    limits: Limits,
+    pub(super) desk: Arc<Desk>,
+    clock: Arc<dyn Clock>,
+    pub(crate) active: ActiveCache,
+    /// With the revision that made the bundle active: one that comes back reads and writes
+    /// other indexes and cells than it did before.
+    kept: Option<(String, Revision, Isolate)>,
+    /// Of the deployment whose build is under way, beside the one that runs; with the revision
+    /// that began the build.
+    building: Option<(String, Revision, Isolate)>,
+    cost: Option<Cost>,
+}
+
+/// One evaluation.
+pub struct Call<'a> {
+    /// Hash of the deployment.
+    pub hash: &'a str,
+    /// Query or mutation.
+    pub purpose: Purpose,
+    /// The function.
+    pub name: &'a str,
+    /// Arguments, JSON.
+    pub args: &'a str,
+    /// The state that it sees.
+    pub view: Arc<dyn View>,
+    /// Time, revision and seed.
+    pub stamp: Stamp,
+}
+
+impl Isolates {
+    pub(super) fn new(limits: Limits, desk: Arc<Desk>, clock: Arc<dyn Clock>) -> Self {
+        Self {
+            limits,
+            desk,
+            clock,
+            active: ActiveCache::default(),
+            kept: None,
+            building: None,
+            cost: None,
+        }
+    }
+
+    /// Evaluates a call.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub fn evaluate(
+        &mut self,
+        call: Call<'_>,
+        deadline: &Deadline,
+    ) -> Result<Evaluated, CallError> {
+        *self.desk.bundle.lock() = Some(call.hash.to_owned());
+        let tells = self.desk.tells.load(Ordering::Relaxed);
+        let isolate = self.isolate(&*call.view, call.hash)?;
+        let evaluate = match call.purpose {
+            Purpose::Query => Isolate::query,
+            Purpose::Mutation => Isolate::mutate,
+        };
+        let mut evaluated = evaluate(
+            isolate, call.name, call.args, call.view, call.stamp, deadline,
+        );
+        if let (Err(CallError::Refused(problem)), Some(thrown)) = (&mut evaluated, isolate.thrown())
+            && tells
+        {
+            problem.detail = format!("{} failed: {}", call.name, thrown.trim_end());
+        }
+        self.cost = evaluated.as_ref().ok().map(|done| done.cost);
+        self.desk.note(&evaluated, deadline);
+        evaluated
+    }
+
+    /// What the last evaluation used, when it ended well; taken.
+    pub fn take_cost(&mut self) -> Option<Cost> {
+        self.cost.take()
+    }
+
+    /// Loads the deployment with this hash, unless it is.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub fn warm(&mut self, view: &dyn View, hash: &str) -> Result<(), CallError> {
+        self.isolate(view, hash).map(drop)
+    }
+
+    /// Stores cells for their own sake, in the deployment with this hash; see [`Isolate::store`].
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub fn store(
+        &mut self,
+        hash: &str,
+        roots: &Roots,
+        view: Arc<dyn View>,
+        stamp: Stamp,
+        deadline: &Deadline,
+    ) -> Result<(PatchBuilder, bool), CallError> {
+        *self.desk.bundle.lock() = Some(hash.to_owned());
+        let isolate = self.isolate(&*view, hash)?;
+        isolate.store(roots, view, stamp, deadline)
+    }
+
+    /// Evaluates the derived values of a page of a build.
+    ///
+    /// # Errors
+    /// See [`CallError`].
+    pub fn build(
+        &mut self,
+        task: &PageTask,
+        stamp: Stamp,
+        deadline: &Deadline,
+    ) -> Result<deploy::Evaluated, CallError> {
+        let (hash, since) = (&task.deployment.hash, task.deployment.revision);
+        *self.desk.bundle.lock() = Some(hash.clone());
+        let kept = self.building.take();
+        let kept = kept.filter(|(kept, begun, _)| kept == hash && *begun == since);
+        let (.., isolate) = match kept {
+            Some(kept) => self.building.insert(kept),
+            None => {
+                let deployment = Arc::clone(&task.deployment);
+                let isolate = self.load(deployment)?;
+                self.building.insert((hash.clone(), since, isolate))
+            }
+        };
+        let done = isolate.build(task, stamp, deadline);
+        // One that failed may be of no use any more.
+        self.building.take_if(|_| done.is_err());
+        self.desk.note(&done, deadline);
+        done
+    }
+
+    fn load(&self, deployment: Arc<Deployment>) -> Result<Isolate, CallError> {
+        let hash = deployment.hash.clone();
+        let loaded = self.loading(|| Isolate::new(deployment, &self.limits));
+        loaded.map_err(|why| {
+            let detail = format!("cannot load deployment {hash} on this node: {why}");
+            CallError::Refused(internal(detail))
+        })
+    }
+
+    /// Runs `load` under the loading time limit; the call's own limit restarts afterwards.
+    pub(super) fn loading<T>(&self, load: impl FnOnce() -> T) -> T {
+        *self.desk.loading.lock() = (true, self.clock.mono());
+        let loaded = load();
+        *self.desk.loading.lock() = (false, self.clock.mono());
+        loaded
+    }
+
+    /// What the last call read of the view, when it failed; taken. Absent when it did not get
+    /// that far.
+    pub fn take_failed_reads(&mut self) -> Option<ReadSet> {
+        let (.., isolate) = self.kept.as_mut()?;
+        isolate.take_failed_reads()
+    }
+
+    /// What the last call threw, when it failed as `internal`. For clients only where
+    /// [`super::Workers::tell_errors`] says so.
+    pub fn thrown(&self) -> Option<&str> {
+        let (.., isolate) = self.kept.as_ref()?;
+        isolate.thrown()
+    }
+
+    /// What the last call used, when it failed after it had begun.
+    pub fn failed_cost(&self) -> Option<Cost> {
+        let (.., isolate) = self.kept.as_ref()?;
+        isolate.failed_cost()
+    }
+
+    /// What a bundle declares, learned in a throwaway isolate.
+    ///
+    /// # Errors
+    /// What is wrong with the bundle.
+    pub fn inspect(
+        &self,
+        source: &str,
+        deadline: &Deadline,
+    ) -> Result<flower_api::manifest::Manifest, BundleError> {
+        js::inspect(source, &self.limits, deadline)
+    }
+
+    /// Like [`Self::inspect`], without the checks that apply only to new deployments.
+    pub(crate) fn inspect_stored(
+        &self,
+        source: &str,
+        deadline: &Deadline,
+    ) -> Result<flower_api::manifest::Manifest, BundleError> {
+        js::inspect_stored(source, &self.limits, deadline)
+    }
+
+    fn isolate(&mut self, view: &dyn View, hash: &str) -> Result<&mut Isolate, CallError> {
+        let active = self
+            .active
+            .get(view)?
+            .filter(|(active, _)| **active == *hash);
+        let since = active.map_or(Revision(0), |(_, since)| since);
+        let same =
+            |(kept, active, _): &(String, Revision, Isolate)| kept == hash && *active == since;
+        if !self.kept.as_ref().is_some_and(same) {
+            self.kept = None;
+            let deployment = deploy::load(view, hash)?.ok_or_else(|| {
+                ViewError(format!(
+                    "the active deployment {hash} is missing from storage"
+                ))
+            })?;
+            let stored = deployment.revision;
+            let built = self
+                .building
+                .take_if(|(built, begun, _)| built == hash && *begun == stored);
+            let isolate = match built {
+                Some((.., isolate)) => isolate,
+                None => self.load(deployment)?,
+            };
+            self.kept = Some((hash.to_owned(), since, isolate));
+        }
+        match &mut self.kept {
+            Some((.., isolate)) => Ok(isolate),
+            None => Err(CallError::Storage(ViewError(
+                "no JavaScript isolate is available".into(),
+            ))),
+        }
+    }
+
+    /// After a call: an isolate that has served long or badly is dropped.
+    pub(super) fn settle(&mut self) {
+        let mut heap = 0;
+        for kept in [&mut self.kept, &mut self.building] {
+            kept.take_if(|(.., isolate)| isolate.must_recycle());
+            heap += kept.as_ref().map_or(0, |(.., i)| i.heap_bytes());
+        }
+        self.desk.heap_bytes.store(heap, Ordering::Relaxed);
+        *self.desk.bundle.lock() = None;
+    }
+}

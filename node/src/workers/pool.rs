@@ -1,0 +1,236 @@
+//! The job queues and the scheduling decisions. Pure: time is an argument.
+//!
+//! An awake worker takes jobs until its queues are empty. Waking a thread costs about as much as
+//! a short call, so further workers are woken only for a backlog or behind a slow call.
+
+use std::{
+    any::Any,
+    collections::{BTreeSet, VecDeque},
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
+
+use flower_api::wire::Problem;
+use flower_engine::Deadline;
+
+use super::{Isolates, Purpose, Wall};
+use crate::env::Mono;
+
+/// Estimated queued work per awake worker that justifies waking another.
+const BACKLOG: Duration = Duration::from_micros(250);
+/// How long jobs wait behind one call while another worker sleeps.
+const PATIENCE: Duration = Duration::from_millis(2);
+const PURPOSES: [Purpose; 2] = [Purpose::Query, Purpose::Mutation];
+
+pub(super) type Output = Box<dyn Any + Send>;
+pub(super) type Work = Box<dyn FnOnce(&mut Isolates, &Deadline) -> Output + Send>;
+/// A completion callback. It may submit more jobs, so the pool must be unlocked when it runs.
+pub(super) type Done = Box<dyn FnOnce(Result<Output, Box<Problem>>) + Send>;
+
+/// A queued call.
+pub(super) struct Job {
+    pub id: u64,
+    pub wall: Wall,
+    /// The latest start time.
+    pub deadline: Mono,
+    pub penalised: bool,
+    pub work: Work,
+    pub done: Done,
+}
+
+/// A call in progress.
+pub(super) struct Running {
+    purpose: Purpose,
+    penalised: bool,
+    pub wall: Wall,
+    pub started: Mono,
+    pub interrupt: Arc<AtomicBool>,
+    /// When and why it was interrupted.
+    pub interrupted: Option<(Mono, Box<Problem>)>,
+    /// Taken by the supervisor if the call ignores its interrupt.
+    pub done: Option<Done>,
+}
+
+#[derive(Default)]
+pub(super) struct Worker {
+    pub awake: bool,
+    /// Incremented when a stuck thread is replaced.
+    pub generation: u64,
+    pub running: Option<Running>,
+}
+
+#[derive(Default)]
+struct Queue {
+    jobs: VecDeque<Job>,
+    /// Moving average of the run time.
+    mean: Duration,
+}
+
+#[derive(Default)]
+pub(super) struct Pool {
+    queues: [Queue; 2],
+    pub workers: Vec<Worker>,
+    /// Bundles that got a thread stuck. They share one worker at a time.
+    pub penalised: BTreeSet<String>,
+    /// The supervisor's next check.
+    pub check_at: Option<Mono>,
+    pub last_id: u64,
+    pub closed: bool,
+}
+
+impl Pool {
+    pub fn new(workers: u32) -> Self {
+        Self {
+            workers: (0..workers).map(|_| Worker::default()).collect(),
+            ..Self::default()
+        }
+    }
+
+    /// Worker 0 is reserved for mutations and worker 1 for queries, unless there is only one.
+    fn serves(&self, worker: usize, purpose: Purpose) -> bool {
+        match worker {
+            0 => purpose == Purpose::Mutation || self.workers.len() == 1,
+            1 => purpose == Purpose::Query,
+            _ => true,
+        }
+    }
+
+    fn serving(&self, purpose: Purpose) -> impl Iterator<Item = (usize, &Worker)> {
+        let all = self.workers.iter().enumerate();
+        all.filter(move |(worker, _)| self.serves(*worker, purpose))
+    }
+
+    pub fn runs_penalised(&self) -> bool {
+        let mut running = self.workers.iter().flat_map(|worker| &worker.running);
+        running.any(|call| call.penalised)
+    }
+
+    /// The position and id of the first job that may start.
+    fn runnable(&self, purpose: Purpose) -> Option<(usize, u64)> {
+        let mut jobs = self.queues[purpose as usize].jobs.iter().enumerate();
+        let (at, job) = jobs.find(|(_, job)| !job.penalised || !self.runs_penalised())?;
+        Some((at, job.id))
+    }
+
+    /// Jobs that no free worker is left for, after adding `more`.
+    pub fn waiting(&self, purpose: Purpose, more: usize) -> usize {
+        let free = self.serving(purpose).filter(|(_, w)| w.running.is_none());
+        (self.queues[purpose as usize].jobs.len() + more).saturating_sub(free.count())
+    }
+
+    pub fn push(&mut self, purpose: Purpose, job: Job) {
+        self.queues[purpose as usize].jobs.push_back(job);
+    }
+
+    /// Removes the queued jobs that match.
+    pub fn remove(&mut self, matches: impl Fn(&Job) -> bool) -> Vec<Job> {
+        let mut removed = Vec::new();
+        for queue in &mut self.queues {
+            while let Some(at) = queue.jobs.iter().position(&matches) {
+                removed.extend(queue.jobs.remove(at));
+            }
+        }
+        removed
+    }
+
+    pub fn first_deadline(&self) -> Option<Mono> {
+        let jobs = self.queues.iter().flat_map(|queue| &queue.jobs);
+        jobs.map(|job| job.deadline).min()
+    }
+
+    /// When to wake which worker next, if nothing else changes.
+    pub fn next_wake(&self, now: Mono) -> Option<(Mono, usize)> {
+        let wake = |purpose| {
+            self.runnable(purpose)?;
+            let (asleep, _) = self.serving(purpose).find(|(_, w)| !w.awake)?;
+            let awake = || self.serving(purpose).filter(|(_, w)| w.awake);
+            let queue = &self.queues[purpose as usize];
+            let free = awake().filter(|(_, w)| w.running.is_none()).count();
+            let backlog = queue.mean * queue.jobs.len().saturating_sub(free) as u32;
+            if backlog >= BACKLOG * awake().count() as u32 {
+                return Some((now, asleep));
+            }
+            let starts = awake()
+                .flat_map(|(_, w)| &w.running)
+                .map(|call| call.started);
+            (free == 0).then_some((starts.max()? + PATIENCE, asleep))
+        };
+        PURPOSES.into_iter().filter_map(wake).min()
+    }
+
+    /// Moves the supervisor's next check up to `due` or the next wake-up; true if it moved.
+    pub fn advance_check(&mut self, due: Option<Mono>, now: Mono) -> bool {
+        let wake = self.next_wake(now).map(|(at, _)| at);
+        let first = [self.check_at, due, wake].into_iter().flatten().min();
+        std::mem::replace(&mut self.check_at, first) != first
+    }
+
+    /// Starts the oldest job that `worker` may run, or marks the worker as asleep.
+    pub fn start(&mut self, worker: usize, now: Mono) -> Option<(Work, Deadline, Wall)> {
+        let purposes = PURPOSES.into_iter().filter(|p| self.serves(worker, *p));
+        let heads = purposes.filter_map(|purpose| Some((purpose, self.runnable(purpose)?)));
+        let oldest = heads.min_by_key(|(_, (_, id))| *id);
+        self.workers[worker].awake = oldest.is_some();
+        let (purpose, (at, _)) = oldest?;
+        let job = self.queues[purpose as usize].jobs.remove(at)?;
+        let interrupt = Arc::new(AtomicBool::new(false));
+        self.workers[worker].running = Some(Running {
+            purpose,
+            penalised: job.penalised,
+            wall: job.wall,
+            started: now,
+            interrupt: interrupt.clone(),
+            interrupted: None,
+            done: Some(job.done),
+        });
+        Some((job.work, Deadline::new(interrupt), job.wall))
+    }
+
+    /// Ends a worker's call. `None` if its thread has been replaced.
+    pub fn finish(&mut self, worker: usize, generation: u64, now: Mono) -> Option<Running> {
+        let worker = &mut self.workers[worker];
+        let call = worker
+            .running
+            .take_if(|_| worker.generation == generation)?;
+        let mean = &mut self.queues[call.purpose as usize].mean;
+        // Capped, so that one preemption does not look like a slow application.
+        *mean = (*mean * 7 + (now - call.started).min(BACKLOG * 2)) / 8;
+        Some(call)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn push(pool: &mut Pool, purpose: Purpose) {
+        pool.last_id += 1;
+        let job = Job {
+            id: pool.last_id,
+            wall: Wall {
+                ms: 1_000,
+                passed: crate::workers::problems::over_budget,
+            },
+            deadline: Mono(Duration::MAX),
+            penalised: false,
+            work: Box::new(|_, _| Box::new(())),
+            done: Box::new(drop),
+        };
+        pool.push(purpose, job);
+    }
+
+    #[test]
+    fn a_second_worker_is_woken_only_behind_slow_calls() {
+        let (mut pool, now) = (Pool::new(3), Mono::default());
+        assert_eq!(pool.next_wake(now), None);
+        (0..12).for_each(|_| push(&mut pool, Purpose::Query));
+        assert_eq!(pool.next_wake(now), Some((now, 1)));
+        assert!(pool.start(0, now).is_none(), "reserved for mutations");
+        assert!(pool.start(1, now).is_some());
+        assert_eq!(pool.next_wake(now), Some((now + PATIENCE, 2)));
+
+        let later = now + Duration::from_millis(1);
+        assert!(pool.finish(1, 0, later).is_some());
+        assert_eq!(pool.next_wake(later), Some((later, 2)), "a backlog");
+    }
+}

@@ -1,0 +1,96 @@
+//! Errors of calls that a worker could not start or finish.
+
+use flower_api::{
+    admin,
+    wire::{Problem, code},
+};
+
+use super::LOAD_FACTOR;
+
+pub(super) fn over_budget(wall_ms: u64) -> Problem {
+    Problem::new(
+        500,
+        code::BUDGET,
+        "Budget exceeded",
+        format!("the function exceeded the time limit of {wall_ms} ms; nothing was written"),
+    )
+    .setting("FLOWER_LIMIT_WALL_MS")
+}
+
+pub(super) fn page_too_slow(wall_ms: u64) -> Problem {
+    Problem::new(
+        500,
+        code::BUDGET,
+        "Budget exceeded",
+        format!(
+            "a batch over stored data exceeded the time limit of {wall_ms} ms; nothing was \
+             written"
+        ),
+    )
+    .setting("FLOWER_LIMIT_BUILD_WALL_MS")
+}
+
+pub(super) fn load_too_slow(wall_ms: u64) -> Problem {
+    Problem::new(
+        422,
+        admin::code::BAD_BUNDLE,
+        "Bundle rejected",
+        format!(
+            "loading the bundle took longer than {wall_ms} ms ({LOAD_FACTOR} times the call \
+             limit); the active application is unchanged. Do less work at the top level of the \
+             module"
+        ),
+    )
+    .setting("FLOWER_LIMIT_WALL_MS")
+}
+
+/// A call that never began.
+pub(super) fn not_loaded(wall_ms: u64) -> Problem {
+    Problem::new(
+        500,
+        code::BUDGET,
+        "Budget exceeded",
+        format!(
+            "loading the bundle took longer than {wall_ms} ms ({LOAD_FACTOR} times the call \
+             limit); nothing was written"
+        ),
+    )
+    .setting("FLOWER_LIMIT_WALL_MS")
+}
+
+/// No worker took a call in its time.
+pub(crate) fn no_worker() -> Problem {
+    Problem::new(
+        504,
+        code::TIMEOUT,
+        "Timeout",
+        "timed out waiting for a JavaScript worker; nothing was applied. Retry, or configure \
+         more workers",
+    )
+    .retryable()
+    .setting("FLOWER_WORKERS")
+}
+
+pub(super) fn overloaded(queue: usize) -> Problem {
+    Problem::new(
+        429,
+        code::OVERLOADED,
+        "Overloaded",
+        format!("{queue} calls are already waiting for a worker; retry shortly"),
+    )
+    .retryable()
+    .setting("FLOWER_LIMIT_QUEUE")
+}
+
+pub(super) fn internal(detail: impl Into<String>) -> Problem {
+    Problem::new(500, code::INTERNAL, "Internal error", detail)
+}
+
+pub(super) fn panicked() -> Problem {
+    internal("internal error during evaluation; see the node's log")
+}
+
+pub(super) fn stopping() -> Problem {
+    let detail = "this node is shutting down; use another node";
+    Problem::new(503, code::NOT_READY, "Not ready", detail).retryable()
+}
