@@ -3,6 +3,7 @@
 //! the log no longer reaches. Our own types go on the wire and on disk.
 
 mod contact;
+mod failover;
 mod fence;
 mod leadership;
 mod members;
@@ -142,6 +143,7 @@ impl Consensus {
             raft: raft.clone(),
             links: links.clone(),
             space: space.clone(),
+            failover: failover::Failover::new(&raft, &links, settings.timing.election_max),
             receiving: Arc::default(),
             complaints: Arc::default(),
         };
@@ -331,10 +333,13 @@ impl Consensus {
 
     /// Who leads, as far as this node knows.
     pub fn leader(&self) -> Option<LeaderInfo> {
-        let metrics = self.metrics();
+        use openraft::async_runtime::watch::WatchReceiver;
+        let metrics = self.0.raft.metrics();
+        let metrics = metrics.borrow_watched();
         let id = metrics.current_leader?;
         let member = MemberId(id);
         let address = metrics.membership_config.get_node(&id)?.address.clone();
+        drop(metrics);
         let client_address = if member == self.0.me.member {
             self.0.me.client_address.clone()
         } else {

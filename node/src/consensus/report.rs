@@ -7,7 +7,7 @@ use flower_api::{
     MemberId,
     report::{ConfigVersion, Configuration, FollowerLag, Lifecycle, Positions, Role},
 };
-use openraft::{Instant, RaftMetrics, ServerState};
+use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 
 use super::{
     Consensus,
@@ -57,6 +57,16 @@ impl Consensus {
 
     /// Where in its life the directory is, as far as consensus knows.
     pub fn lifecycle(&self) -> Lifecycle {
+        // Every call asks, so the usual case copies nothing.
+        let (metrics, me) = (self.0.raft.metrics(), &self.0.me);
+        let listed = metrics
+            .borrow_watched()
+            .membership_config
+            .get_node(&me.member.0)
+            .is_some();
+        if listed && me.cluster().is_some() {
+            return Lifecycle::Member;
+        }
         lifecycle(
             self.0.me.cluster().is_some(),
             self.0.me.member,

@@ -18,7 +18,7 @@ use flower_store::LogPosition;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use tokio::{
-    io::{ReadHalf, WriteHalf},
+    io::{BufReader, ReadHalf, WriteHalf},
     sync::{mpsc, oneshot},
 };
 use tokio_util::sync::CancellationToken;
@@ -542,10 +542,11 @@ impl Drop for Open {
 }
 
 async fn read_answers(
-    mut read: ReadHalf<Stream>,
+    read: ReadHalf<Stream>,
     waiting: Arc<Waiting>,
     (links, member): (Arc<Links>, MemberId),
 ) {
+    let mut read = BufReader::new(read);
     let end = tokio::select! {
         () = waiting.ended.cancelled() => return,
         end = take_answers(&mut read, &waiting, &links.contacts, member) => end,
@@ -558,7 +559,7 @@ async fn read_answers(
 }
 
 async fn take_answers(
-    read: &mut ReadHalf<Stream>,
+    read: &mut BufReader<ReadHalf<Stream>>,
     waiting: &Waiting,
     contacts: &Contacts,
     member: MemberId,

@@ -30,6 +30,7 @@ use tokio::{io::ReadHalf, io::WriteHalf, sync::Semaphore};
 use crate::{
     consensus::{
         Raft,
+        failover::Failover,
         members::identity::Judgement,
         snapshot::receive::Receiver,
         storage::space::{self, Space},
@@ -64,6 +65,7 @@ pub(crate) struct Server {
     pub(crate) raft: Raft,
     pub(crate) links: Arc<Links>,
     pub(crate) space: Space,
+    pub(crate) failover: Arc<Failover>,
     pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
     pub(crate) complaints: Arc<Complaints>,
 }
@@ -133,6 +135,11 @@ impl Server {
                 tracing::warn!(peer = %hello.sender, %from, %error, "invalid message from a peer; closing the connection");
             }
         }
+        // A busy leader sends no heartbeats and an idle one no entries, so either link may be
+        // the only one open.
+        if matches!(hello.purpose, Purpose::Append | Purpose::Heartbeat) {
+            self.failover.disconnected(hello.sender).await;
+        }
     }
 
     /// Says why a peer was not let in, but not ten times a second.
@@ -200,9 +207,10 @@ impl Server {
     async fn answer_all(
         &self,
         purpose: Purpose,
-        mut read: ReadHalf<Stream>,
+        read: ReadHalf<Stream>,
         mut write: WriteHalf<Stream>,
     ) -> io::Result<()> {
+        let mut read = tokio::io::BufReader::new(read);
         let max = purpose.max_frame();
         let limit = IDLE_LIMIT + transit(max);
         loop {
@@ -226,6 +234,13 @@ impl Server {
                 last,
                 transfer,
             } => {
+                if pre && let Some(vote) = self.failover.renewed_lease() {
+                    return Ok(Response::Vote {
+                        vote,
+                        granted: false,
+                        last: None,
+                    });
+                }
                 let mut request = VoteRequest::new(vote.into(), last.map(log_id));
                 request.leadership_transfer = transfer;
                 let voted = if pre {
@@ -253,6 +268,7 @@ impl Server {
 
     /// Takes entries, or a sign of life.
     async fn append(&self, append: Append) -> io::Result<Response> {
+        self.failover.heard(append.vote);
         let decoded = append.records.iter().map(|bytes| {
             LogRecord::decode(bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
         });

@@ -162,8 +162,10 @@ pub(crate) async fn write_frame(
     let mut head = [0; HEAD];
     head[..4].copy_from_slice(&length.to_be_bytes());
     head[4..].copy_from_slice(&number.to_be_bytes());
-    to.write_all(&head).await?;
-    to.write_all(body).await?;
+    // The head shares a packet with the start of the body, so that the peer wakes only once.
+    let (start, rest) = body.split_at(body.len().min(SMALL_FRAME as usize));
+    to.write_all(&[&head, start].concat()).await?;
+    to.write_all(rest).await?;
     to.flush().await
 }
 
