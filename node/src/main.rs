@@ -2,8 +2,13 @@
 
 use std::process::ExitCode;
 
-/// Smaller and steadier than the system's under a node's mix of sizes.
-#[cfg(feature = "mimalloc")]
+#[cfg(feature = "count-allocations")]
+#[global_allocator]
+static ALLOCATOR: flower_node::host::allocations::Counting<mimalloc::MiMalloc> =
+    flower_node::host::allocations::Counting(mimalloc::MiMalloc);
+
+/// Chosen with `cargo e2e bench allocator`.
+#[cfg(all(feature = "mimalloc", not(feature = "count-allocations")))]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,12 +1,16 @@
 //! The one function that splits a memory limit into caches, heaps and headroom; used by the
 //! node at start and by the operator to refuse a spec that cannot fit. Pure.
 
+mod profile;
+
 use std::ops::RangeInclusive;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{GIB, HEAP_BYTES, KIB, MIB, parse_bytes};
+pub use profile::Profile;
+use profile::Reserved;
 
 /// How caches are sized.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,6 +85,8 @@ impl Workload {
     /// The workload of a node that is started with these variables. A value that the node refuses
     /// counts as not given: it says so itself.
     pub fn of_variables<'a>(value: impl Fn(&str) -> Option<&'a str>) -> Self {
+        let profile = Profile::named(value("FLOWER_PROFILE"));
+        let value = |name: &str| value(name).or_else(|| profile.default_of(name));
         let given = |name: &str, allowed: RangeInclusive<u64>| {
             parse_bytes(value(name)?).filter(|number| allowed.contains(number))
         };
@@ -159,12 +165,6 @@ pub struct CannotFit {
     fixed_caches: bool,
 }
 
-/// Program, Raft, HTTP, requests in flight: measured on an idle node with room for peaks.
-const FIXED_BYTES: u64 = 56 * MIB;
-/// Log tail and peer messages.
-const LOG_BYTES: u64 = 24 * MIB;
-/// Page cache of the log's file.
-const LOG_PAGE_CACHE_BYTES: u64 = 8 * MIB;
 /// redb works with less, but a write buffer is half of it.
 const PAGE_CACHE_MIN_BYTES: u64 = 16 * MIB;
 /// Larger page caches no longer pay: values are cached parsed (`research`: 64 MiB against
@@ -214,8 +214,17 @@ fn on_top(load: Workload, values: u64, fixed_caches: bool) -> u64 {
 /// # Errors
 /// `CannotFit`, with the numbers and the smallest limit that would do.
 pub fn split(limit: u64, policy: CachePolicy, load: Workload) -> Result<MemoryPlan, CannotFit> {
+    Profile::Standard.split(limit, policy, load)
+}
+
+fn split_around(
+    reserved: &Reserved,
+    limit: u64,
+    policy: CachePolicy,
+    load: Workload,
+) -> Result<MemoryPlan, CannotFit> {
     let heaps = u64::from(load.workers) * load.heap_bytes;
-    let base = FIXED_BYTES + heaps + LOG_BYTES + LOG_PAGE_CACHE_BYTES;
+    let base = reserved.fixed + heaps + reserved.log + reserved.log_pages;
     let (headroom_percent, given) = match policy {
         CachePolicy::Auto { headroom_percent } => (headroom_percent, None),
         CachePolicy::Fixed {
@@ -240,10 +249,10 @@ pub fn split(limit: u64, policy: CachePolicy, load: Workload) -> Result<MemoryPl
         let needed = u64::try_from(needed).unwrap_or(u64::MAX).div_ceil(MIB);
         return Err(CannotFit {
             limit,
-            fixed: FIXED_BYTES,
+            fixed: reserved.fixed,
             heaps,
-            log: LOG_BYTES,
-            pages: pages_min.saturating_add(LOG_PAGE_CACHE_BYTES),
+            log: reserved.log,
+            pages: pages_min.saturating_add(reserved.log_pages),
             values: values_min.saturating_add(extra),
             percent,
             needed: (needed + 1).saturating_mul(MIB),
@@ -259,10 +268,10 @@ pub fn split(limit: u64, policy: CachePolicy, load: Workload) -> Result<MemoryPl
     let value_cache_bytes = values + extra - recent_bytes - query_cache_bytes;
     Ok(MemoryPlan {
         limit_bytes: limit,
-        fixed_bytes: FIXED_BYTES,
+        fixed_bytes: reserved.fixed,
         heaps_bytes: heaps,
-        log_bytes: LOG_BYTES,
-        log_page_cache_bytes: LOG_PAGE_CACHE_BYTES,
+        log_bytes: reserved.log,
+        log_page_cache_bytes: reserved.log_pages,
         page_cache_bytes,
         value_cache_bytes,
         recent_bytes,
@@ -279,7 +288,12 @@ pub fn resplit(
     policy: CachePolicy,
     load: Workload,
 ) -> Option<MemoryPlan> {
-    let fresh = split(limit, policy, load).ok()?;
+    let reserved = Reserved {
+        fixed: running.fixed_bytes,
+        log: running.log_bytes,
+        log_pages: running.log_page_cache_bytes,
+    };
+    let fresh = split_around(&reserved, limit, policy, load).ok()?;
     if fresh.page_cache_bytes == running.page_cache_bytes {
         return Some(fresh);
     }

@@ -23,6 +23,7 @@ const HEAPS_PART: u64 = 4;
 /// The settings from which sizes are derived.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Policy {
+    profile: sizing::Profile,
     cache: CachePolicy,
     load: Workload,
     auto_workers: bool,
@@ -42,6 +43,7 @@ enum Resize {
 impl Policy {
     pub(crate) fn of(config: &Config) -> Self {
         Self {
+            profile: config.profile,
             cache: config.cache,
             load: config.workload(),
             auto_workers: config.auto_workers,
@@ -65,7 +67,7 @@ impl Policy {
             .min(affordable as u32);
         let mut loads = (least..=most).rev().map(with);
         loads
-            .find(|load| sizing::split(limit, self.cache, *load).is_ok())
+            .find(|load| self.profile.split(limit, self.cache, *load).is_ok())
             .unwrap_or(with(least))
     }
 
@@ -73,7 +75,10 @@ impl Policy {
         if let Some(plan) = sizing::resplit(running, limit, self.cache, self.load) {
             return Resize::InPlace(plan);
         }
-        match sizing::split(limit, self.cache, self.workload(limit, cpus)) {
+        match self
+            .profile
+            .split(limit, self.cache, self.workload(limit, cpus))
+        {
             Ok(_) => Resize::Restart,
             Err(why) => Resize::TooSmall(why.to_string()),
         }
@@ -124,6 +129,7 @@ mod tests {
 
     fn policy() -> Policy {
         Policy {
+            profile: sizing::Profile::Standard,
             cache: CachePolicy::default(),
             load: Workload::default(),
             auto_workers: true,

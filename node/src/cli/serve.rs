@@ -9,10 +9,7 @@ mod signals;
 
 use std::{process::ExitCode, sync::Arc, time::Duration};
 
-use flower_api::{
-    limits::MIB,
-    sizing::{self, MemoryPlan},
-};
+use flower_api::{limits::MIB, sizing::MemoryPlan};
 
 use crate::{
     capacity::limits::{self, Policy},
@@ -62,7 +59,9 @@ impl Prepared {
         config.workers = Policy::of(&config)
             .workload(limit, cpu_limit(&host))
             .workers;
-        let plan = sizing::split(limit, config.cache, config.workload())
+        let plan = config
+            .profile
+            .split(limit, config.cache, config.workload())
             .map_err(|e| format!("{e} (limit taken from {limit_source})"))?;
         let tokens = match &config.auth_dir {
             Some(dir) => Tokens::open(host.clone(), dir).map_err(|e| e.to_string())?,
@@ -140,11 +139,15 @@ pub(crate) fn abort_on_panic() {
     }));
 }
 
-/// The runtime of a node.
+/// The runtime for network I/O. It gets half of the CPUs: JavaScript and storage have threads of
+/// their own, and surplus threads mostly wake each other.
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, String> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
+    let mut builder = tokio::runtime::Builder::new_multi_thread();
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+        builder.worker_threads(cpus.div_ceil(2));
+    }
+    let runtime = builder.enable_all().build();
     runtime.map_err(|e| format!("cannot start the async runtime: {e}"))
 }
 

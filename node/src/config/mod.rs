@@ -7,7 +7,7 @@ use std::{net::IpAddr, path::PathBuf};
 use flower_api::{
     GroupId,
     limits::{self, GIB, KIB, MIB},
-    sizing::{self, CachePolicy, Workload},
+    sizing::{self, CachePolicy, Profile, Workload},
 };
 use flower_engine::limits::BuildLimits;
 
@@ -168,6 +168,8 @@ pub struct Config {
     pub auth_dir: Option<PathBuf>,
     /// How caches are sized.
     pub cache: CachePolicy,
+    /// The memory profile.
+    pub profile: Profile,
     /// Memory limit that replaces the one of the cgroup, bytes.
     pub memory_limit_bytes: Option<u64>,
     /// Announce a snapshot and purge the log after so many bytes.
@@ -220,7 +222,13 @@ impl Config {
     /// # Errors
     /// Everything that is wrong, with the setting's name, the value and what is allowed.
     pub fn from_given(given: &Given, host: &str) -> Result<Self, BadSettings> {
-        let mut read = value::Reader::new(given);
+        let profile = Profile::named(given.0.get("profile").map(|(name, _)| name.as_str()));
+        let defaults = profile.defaults().iter();
+        let given = given
+            .clone()
+            .or(defaults.map(|(flag, value)| (*flag, (*value).to_owned())));
+        let mut read = value::Reader::new(&given);
+        read.one_of("profile", &["standard", "small"]);
         let name = read.text("name").unwrap_or_else(|| host.to_owned());
         let ports = ports(&mut read);
         let advertise = read
@@ -246,6 +254,7 @@ impl Config {
             listen,
             ports,
             auth_dir,
+            profile,
             cache: cache(&mut read),
             memory_limit_bytes: read.bytes_if_given("memory-limit-bytes", 16 * MIB..=1024 * GIB),
             snapshot_after_log_bytes: read

@@ -102,6 +102,12 @@ pub const SETTINGS: &[Setting] = &[
          reloaded on change. Required unless the node listens on loopback",
     ),
     setting(
+        "profile",
+        "standard|small",
+        "standard",
+        "Memory profile; `small` lowers the default limits to fit a memory limit of 128 MiB",
+    ),
+    setting(
         "cache-mode",
         "auto|fixed",
         "auto",

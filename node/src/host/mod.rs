@@ -3,6 +3,8 @@
 //! never writes.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
+#[cfg(feature = "count-allocations")]
+pub mod allocations;
 pub mod cgroup;
 pub mod footprint;
 

@@ -124,6 +124,8 @@ async fn metrics(State(front): State<Front>) -> Response {
             observed.apply_lag_seconds = *front.0.lag_seconds.lock();
             let mut response = text(StatusCode::OK, "");
             let exposition = front.0.metrics.exposition(&report, &observed);
+            #[cfg(feature = "count-allocations")]
+            let exposition = exposition + &crate::host::allocations::metric();
             *response.body_mut() = Body::from(exposition);
             let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
             response.headers_mut().insert(standard::CONTENT_TYPE, kind);

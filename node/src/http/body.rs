@@ -35,19 +35,21 @@ const SMALL_KIB: u32 = 16 * 1024;
 pub(super) struct Budget {
     large: Arc<Semaphore>,
     small: Arc<Semaphore>,
-}
-
-impl Default for Budget {
-    fn default() -> Self {
-        let room = |kib: u32| Arc::new(Semaphore::new(kib as usize));
-        Self {
-            large: room(LARGE_KIB),
-            small: room(SMALL_KIB),
-        }
-    }
+    divisor: u32,
 }
 
 impl Budget {
+    /// A budget that shrinks with the argument limit, down to an eighth of its full size.
+    pub(super) fn new(args_bytes: u64) -> Self {
+        let divisor = (flower_api::limits::ARGS_BYTES / args_bytes.max(1)).clamp(1, 8) as u32;
+        let room = |kib: u32| Arc::new(Semaphore::new((kib / divisor) as usize));
+        Self {
+            large: room(LARGE_KIB),
+            small: room(SMALL_KIB),
+            divisor,
+        }
+    }
+
     /// Reads a body once there is room for it: for what its head announces, else for the most
     /// that it may have.
     ///
@@ -68,7 +70,7 @@ impl Budget {
             false => (&self.large, LARGE_KIB),
         };
         let kib = u32::try_from(bytes.div_ceil(1024).max(1)).unwrap_or(all);
-        let room = room.clone().acquire_many_owned(kib.min(all));
+        let room = room.clone().acquire_many_owned(kib.min(all / self.divisor));
         let Some(permit) = env.until(deadline, room).await else {
             return Err(Box::new(
                 Problem::new(

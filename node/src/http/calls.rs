@@ -1,7 +1,10 @@
 //! The client API: its routes, and what all its calls have in common: an id, a deadline,
 //! credentials, a partition, a log line, metrics. What the calls answer is made elsewhere.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use axum::{
     Router,
@@ -141,8 +144,11 @@ impl Call {
     }
 
     /// The service of a node that takes part in a group.
-    pub(super) fn service(&self) -> Result<Service, Box<Problem>> {
-        let service = self.front.service()?;
+    pub(super) fn service(&self) -> Result<Arc<Service>, Box<Problem>> {
+        let service = match self.front.0.service.load_full() {
+            Some(service) => service,
+            None => Arc::new(self.front.service()?),
+        };
         service.takes_part()?;
         Ok(service)
     }

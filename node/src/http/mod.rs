@@ -32,7 +32,7 @@ use std::{
     time::Duration,
 };
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, ArcSwapOption};
 use axum::{Router, middleware};
 use flower_api::{
     report::Identity,
@@ -74,6 +74,8 @@ struct Inner {
     metrics: Arc<Metrics>,
     settings: ServeSettings,
     stage: ArcSwap<Stage>,
+    /// The service of `Stage::Running`, which is too large to clone for every call.
+    service: ArcSwapOption<Service>,
     copied: OnceLock<Arc<Copied>>,
     verdict: ArcSwap<Verdict>,
     lag_seconds: parking_lot::Mutex<Option<f64>>,
@@ -93,12 +95,14 @@ impl Front {
         settings: ServeSettings,
     ) -> Self {
         let doors = Doors::new(env, &settings);
+        let bodies = body::Budget::new(settings.limits.args_bytes);
         let front = Self(Arc::new(Inner {
             env: env.clone(),
             tokens,
             metrics,
             settings,
             stage: ArcSwap::from_pointee(Stage::Opening),
+            service: ArcSwapOption::empty(),
             copied: OnceLock::new(),
             verdict: ArcSwap::from_pointee(Verdict::NotReady("opening its data".into())),
             lag_seconds: parking_lot::Mutex::new(None),
@@ -106,7 +110,7 @@ impl Front {
             stopped: tokio::sync::Mutex::new(false),
             ids: parking_lot::Mutex::new(env.seeds.child("request ids").rng()),
             doors,
-            bodies: body::Budget::default(),
+            bodies,
         }));
         let judged = front.clone();
         env.tasks
@@ -154,6 +158,7 @@ impl Front {
 
     /// The data is open: serve.
     pub fn run(&self, service: Service) {
+        self.0.service.store(Some(Arc::new(service.clone())));
         self.0
             .stage
             .store(Arc::new(Stage::Running(Box::new(service))));
@@ -161,6 +166,7 @@ impl Front {
 
     /// The data is lost: say so.
     pub fn break_down(&self, identity: Identity) {
+        self.0.service.store(None);
         self.0
             .stage
             .store(Arc::new(Stage::Broken(Box::new(identity))));

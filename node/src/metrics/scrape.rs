@@ -212,6 +212,7 @@ fn memory(scrape: &mut Scrape, report: &Report, observed: &Observed) {
     }
     let evaluations = observed.query_evaluations;
     scrape.known("flower_query_evaluations_total", evaluations);
+    scrape.number("flower_fsyncs_total", flower_store::disk::fsyncs());
     if let Some(watches) = &observed.watches {
         scrape.number("flower_watches", watches.open);
         scrape.number("flower_watched_queries", watches.queries);

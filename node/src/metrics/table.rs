@@ -252,6 +252,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Query evaluations for calls and watches.",
     ),
+    counter(
+        "flower_fsyncs_total",
+        &[],
+        "Syncs of the log, state and snapshot files.",
+    ),
     gauge("flower_watches", &[], "Open watches."),
     gauge("flower_watched_queries", &[], "Distinct watched queries."),
     counter(

@@ -6,7 +6,10 @@ use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use redb::{StorageBackend, backends::FileBackend};
@@ -145,6 +148,13 @@ struct DataFile {
     _lock: Arc<File>,
 }
 
+static FSYNCS: AtomicU64 = AtomicU64::new(0);
+
+/// The number of times this process has synced a log, state or snapshot file.
+pub fn fsyncs() -> u64 {
+    FSYNCS.load(Ordering::Relaxed)
+}
+
 impl StorageBackend for DataFile {
     fn len(&self) -> io::Result<u64> {
         self.file.len()
@@ -156,6 +166,7 @@ impl StorageBackend for DataFile {
         self.file.set_len(len)
     }
     fn sync_data(&self) -> io::Result<()> {
+        FSYNCS.fetch_add(1, Ordering::Relaxed);
         self.file.sync_data()
     }
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {

@@ -159,7 +159,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
     }
     let (resources, limit) = memory::resources(&spec.resources)?;
     let cache = memory::cache_policy(&spec.cache)?;
-    let memory = match sizing::split(limit, cache, workload(&spec.pod)) {
+    let memory = match memory_plan(limit, cache, &spec.pod) {
         Ok(plan) => plan,
         Err(cannot) => return refuse(Reason::MemoryTooSmall, cannot.to_string()),
     };
@@ -221,12 +221,14 @@ pub fn validate_against(
     auth_secret_is_kept(cluster, live)
 }
 
-/// What the variables of the spec say of it; one whose value comes from elsewhere is not known.
-fn workload(pod: &Pod) -> Workload {
-    Workload::of_variables(|name| {
+/// Splits the limit as the node will. Variables set through `valueFrom` count as unset.
+fn memory_plan(limit: u64, cache: CachePolicy, pod: &Pod) -> Result<MemoryPlan, sizing::CannotFit> {
+    let variable = |name: &str| {
         let given = pod.env.iter().rfind(|one| one.name == name);
         given?.value.as_deref()
-    })
+    };
+    let profile = sizing::Profile::named(variable("FLOWER_PROFILE"));
+    profile.split(limit, cache, Workload::of_variables(variable))
 }
 
 fn check_storage(size: &Amount) -> Result<(), Refusal> {

@@ -1,0 +1,112 @@
+//! Memory profiles: sets of defaults, and the memory reserved outside the caches.
+
+use super::{CachePolicy, CannotFit, MemoryPlan, Workload};
+use crate::limits::MIB;
+
+/// The value of `FLOWER_PROFILE`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Profile {
+    /// For memory limits of about 260 MiB and more.
+    #[default]
+    Standard,
+    /// For memory limits down to 128 MiB, at the price of smaller calls.
+    Small,
+}
+
+/// Bytes reserved outside the caches and JavaScript heaps.
+pub(super) struct Reserved {
+    /// The program, Raft, HTTP and requests in progress.
+    pub fixed: u64,
+    /// The log tail and peer messages.
+    pub log: u64,
+    /// The page cache of the log file.
+    pub log_pages: u64,
+}
+
+impl Profile {
+    /// The profile with this name; `Standard` for any other.
+    pub fn named(name: Option<&str>) -> Self {
+        match name.map(str::trim) {
+            Some("small") => Self::Small,
+            _ => Self::Standard,
+        }
+    }
+
+    /// The settings whose defaults differ in this profile, by flag name.
+    pub fn defaults(self) -> &'static [(&'static str, &'static str)] {
+        match self {
+            Self::Standard => &[],
+            Self::Small => &[
+                ("workers", "2"),
+                ("limit-heap", "8Mi"),
+                ("limit-args", "128Ki"),
+                ("limit-result", "1Mi"),
+                ("limit-bundle", "1Mi"),
+                ("limit-bytes-read", "4Mi"),
+                ("limit-bytes-written", "2Mi"),
+                ("limit-build-bytes-written", "4Mi"),
+                ("limit-unread", "4Mi"),
+                ("limit-watch-step", "2Mi"),
+                ("limit-watches", "128"),
+                ("limit-connections", "256"),
+                ("limit-queue", "256"),
+            ],
+        }
+    }
+
+    /// This profile's default for an environment variable, if it differs from the standard.
+    pub(super) fn default_of(self, variable: &str) -> Option<&'static str> {
+        let flag = variable
+            .strip_prefix("FLOWER_")?
+            .to_lowercase()
+            .replace('_', "-");
+        let mut defaults = self.defaults().iter();
+        defaults
+            .find(|(name, _)| *name == flag)
+            .map(|(_, value)| *value)
+    }
+
+    pub(super) fn reserved(self) -> Reserved {
+        let (fixed, log, log_pages) = match self {
+            Self::Standard => (56 * MIB, 24 * MIB, 8 * MIB),
+            Self::Small => (52 * MIB, 4 * MIB, 2 * MIB),
+        };
+        Reserved {
+            fixed,
+            log,
+            log_pages,
+        }
+    }
+
+    /// Like [`super::split`], for this profile.
+    ///
+    /// # Errors
+    /// If the limit is too small.
+    pub fn split(
+        self,
+        limit: u64,
+        policy: CachePolicy,
+        load: Workload,
+    ) -> Result<MemoryPlan, CannotFit> {
+        super::split_around(&self.reserved(), limit, policy, load)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_small_profile_fits_128_mib() {
+        let load = Workload::of_variables(|name| (name == "FLOWER_PROFILE").then_some("small"));
+        assert_eq!((load.workers, load.heap_bytes), (2, 8 * MIB));
+        let (limit, policy) = (128 * MIB, CachePolicy::default());
+        assert!(Profile::Standard.split(limit, policy, load).is_err());
+        let plan = Profile::Small.split(limit, policy, load).unwrap();
+        assert_eq!(plan.planned_bytes() + plan.headroom_bytes, limit);
+
+        let grown = crate::sizing::resplit(&plan, 160 * MIB, policy, load).unwrap();
+        assert_eq!(grown.log_bytes, plan.log_bytes);
+        assert!(grown.value_cache_bytes > plan.value_cache_bytes);
+    }
+}
