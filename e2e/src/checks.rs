@@ -86,6 +86,7 @@ pub fn standard(fresh: Option<u32>) -> Vec<Check> {
             Check::new("simulation", format!("{SIMULATE} --seed 1 --seeds 20")),
         ]),
     }
+    checks.push(Check::new("budgets", "e2e/bench/check-budgets"));
     checks
 }
 

@@ -8,6 +8,7 @@ use clap::{Parser, Subcommand};
 use crate::paths::Paths;
 
 mod agent;
+mod bench;
 mod charts;
 mod checks;
 mod cluster;
@@ -64,6 +65,8 @@ enum Command {
         #[command(flatten)]
         options: suite::Options,
     },
+    /// Benchmark a release build beside PostgreSQL, etcd and Redis; needs no Kubernetes
+    Bench(bench::Options),
     /// Run kubectl against the local cluster
     Kubectl {
         /// Arguments for kubectl
@@ -129,6 +132,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
                 ExitCode::FAILURE
             });
         }
+        Command::Bench(options) => bench::execute(&options).await?,
         Command::Kubectl { args } => return pass_through(&paths, "kubectl", &args),
         Command::Helm { args } => return pass_through(&paths, "helm", &args),
         Command::Agent => agent::run(&paths).await?,

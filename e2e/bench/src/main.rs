@@ -14,12 +14,12 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
-use clap::{Parser, ValueEnum};
+use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
 use benchmarks::Name;
 use options::{Options, Output, spelling};
-use report::{Report, Results, tables};
+use report::{Report, Results, page, tables};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -28,6 +28,7 @@ fn main() -> ExitCode {
     let options = Options::parse();
     let result = match options.serve_echo {
         Some(port) => systems::echo::serve(port),
+        None if options.render => page::publish(page::DIRECTORY.as_ref(), Results::new()),
         None => run_until_signal(&options),
     };
     if let Err(error) = result {
@@ -56,11 +57,7 @@ async fn run(options: &Options) -> Result<()> {
     rlimit::increase_nofile_limit(u64::MAX)?;
     let mut names = options.names.clone();
     if names.is_empty() {
-        names.extend(
-            Name::value_variants()
-                .iter()
-                .filter(|name| **name != Name::Budgets),
-        );
+        names.extend(Name::defaults());
     }
     let mut results = Results::new();
     let mut failures = Vec::new();
@@ -91,7 +88,10 @@ async fn run(options: &Options) -> Result<()> {
             serde_json::to_string_pretty(&results)?
         )?;
     }
-    //PUBLISH
+    if options.publish && !results.is_empty() {
+        page::publish(page::DIRECTORY.as_ref(), results)?;
+        eprintln!("updated docs/benchmarks/performance.md");
+    }
     ensure!(
         failures.is_empty(),
         "the run failed:\n  {}",

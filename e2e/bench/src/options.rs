@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use clap::{Parser, ValueEnum, value_parser};
 
-use crate::benchmarks::{Name, table::Row};
+use crate::benchmarks::{Name, density, table::Row};
 use crate::http::Protocol;
 use crate::systems::System;
 
@@ -28,10 +28,13 @@ pub struct Options {
     /// Merge the results into docs/benchmarks/performance.json, and update the page and chart
     #[arg(long, conflicts_with_all = ["quick", "rows", "systems", "protocols"])]
     pub publish: bool,
+    /// Only regenerate the page and chart from performance.json
+    #[arg(long, exclusive = true)]
+    pub render: bool,
     /// Rows of the table benchmark, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub rows: Vec<Row>,
-    /// Systems to compare
+    /// Systems to compare in the table and density benchmarks
     #[arg(
         long,
         value_delimiter = ',',
@@ -51,7 +54,7 @@ pub struct Options {
     #[arg(long, value_name = "NAME=VALUE", value_parser = variable)]
     pub env: Vec<(String, String)>,
     /// Flower's memory limit in the density benchmark
-    #[arg(long, default_value_t = 128, value_name = "MIB", value_parser = value_parser!(u64).range(16..=1 << 20))]
+    #[arg(long, default_value_t = density::LIMIT_MIB, value_name = "MIB", value_parser = value_parser!(u64).range(16..=1 << 20))]
     pub density_limit: u64,
     /// Directory for temporary data; it must be on a disk for fsync to be measured
     #[arg(long, default_value = "/var/tmp", value_name = "DIR")]
@@ -127,16 +130,18 @@ impl Options {
     pub fn command(&self, name: Name) -> String {
         let mut words = vec![format!("cargo e2e bench {}", spelling(&name))];
         words.extend(self.quick.then(|| "--quick".into()));
+        words.push("--".into());
         words.extend(self.seconds.map(|seconds| format!("--seconds {seconds}")));
         words.extend(self.rounds.map(|rounds| format!("--rounds {rounds}")));
         words.extend(
-            (self.density_limit != 128).then(|| format!("--density-limit {}", self.density_limit)),
+            (self.density_limit != density::LIMIT_MIB)
+                .then(|| format!("--density-limit {}", self.density_limit)),
         );
         words.extend(
             self.env
                 .iter()
                 .map(|(name, value)| format!("--env {name}={value}")),
         );
-        words.join(" ")
+        words.join(" ").trim_end_matches(" --").into()
     }
 }

@@ -1,17 +1,26 @@
 //! The benchmarks.
 
+mod allocator;
+mod budgets;
+pub mod density;
 mod failover;
+mod footprint;
+mod history;
 pub mod table;
+mod watches;
 
 use anyhow::Result;
+use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use crate::host::{process::Process, usage};
 use crate::options::Options;
-use crate::report::{Report, Samples, targets};
+use crate::report::targets::{self, Check};
+use crate::report::{Measurement, Metric, Report, Samples, Values};
 use crate::systems::System;
 
 /// A benchmark.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Name {
     /// Throughput, latency, failover and idle cost beside PostgreSQL and etcd
@@ -30,11 +39,39 @@ pub enum Name {
     Budgets,
 }
 
+impl Name {
+    /// The benchmarks that run by default and are published.
+    pub fn defaults() -> impl Iterator<Item = Self> {
+        Self::value_variants()
+            .iter()
+            .copied()
+            .filter(|name| *name != Self::Budgets)
+    }
+
+    /// Compares this benchmark's measurements with its targets.
+    pub fn checks(self, all: &[Measurement]) -> Result<Vec<Check>> {
+        Ok(match self {
+            Self::Table => targets::checks(all),
+            Self::Footprint => footprint::checks(all),
+            Self::Density => density::checks(all),
+            Self::History => history::checks(all),
+            Self::Budgets => budgets::checks(all)?,
+            Self::Allocator | Self::Watches => Vec::new(),
+        })
+    }
+}
+
 /// Runs one benchmark.
 pub async fn run(name: Name, options: &Options) -> Result<Report> {
     let mut samples = Samples::default();
     match name {
-        _ => table::run(options, &mut samples).await?,
+        Name::Table => table::run(options, &mut samples).await?,
+        Name::Footprint => footprint::run(options, &mut samples).await?,
+        Name::Density => density::run(options, &mut samples).await?,
+        Name::History => history::run(options, &mut samples).await?,
+        Name::Allocator => allocator::run(options, &mut samples).await?,
+        Name::Watches => watches::run(options, &mut samples).await?,
+        Name::Budgets => budgets::run(options, &mut samples).await?,
     }
     let measurements = samples.summarize();
     let mut versions = Vec::new();
@@ -53,7 +90,15 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         date: jiff::Timestamp::now().strftime("%F").to_string(),
         machine: crate::host::describe(),
         versions,
-        checks: targets::check(name, &measurements),
+        checks: name.checks(&measurements)?,
         measurements,
     })
+}
+
+/// The current and the highest resident memory of a server.
+fn memory(process: &Process) -> Result<Values> {
+    Ok(Values::from([
+        (Metric::ResidentMib, usage::status_mib(process, "VmRSS:")?),
+        (Metric::PeakMib, usage::status_mib(process, "VmHWM:")?),
+    ]))
 }

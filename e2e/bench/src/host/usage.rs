@@ -1,6 +1,7 @@
 //! CPU, memory and disk use, read from `/proc` and `/sys`.
 
 use std::collections::BTreeMap;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -134,6 +135,15 @@ pub async fn settle() {
             return;
         }
     }
+}
+
+/// Removes a file from the kernel's cache.
+pub fn evict(file: &std::fs::File) -> Result<()> {
+    file.sync_all()?;
+    // SAFETY: the call takes an open descriptor and integers.
+    let code = unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
+    anyhow::ensure!(code == 0, std::io::Error::from_raw_os_error(code));
+    Ok(())
 }
 
 /// A memory field of `/proc/PID/status`, in MiB.

@@ -90,6 +90,19 @@ impl Metric {
         }
     }
 
+    /// Whether it belongs in a short summary of a run under load.
+    pub fn is_basic(self) -> bool {
+        matches!(
+            self,
+            Self::CallsPerSecond
+                | Self::P50Ms
+                | Self::P99Ms
+                | Self::ServerMicrosPerCall
+                | Self::ResidentMib
+                | Self::Failed
+        )
+    }
+
     /// Whether an increase is an improvement.
     pub fn higher_is_better(self) -> bool {
         matches!(self, Self::CallsPerSecond | Self::MutationsPerEntry)

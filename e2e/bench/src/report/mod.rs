@@ -1,6 +1,8 @@
 //! Results, their targets and their presentation.
 
+mod chart;
 mod metric;
+pub mod page;
 pub mod tables;
 pub mod targets;
 
@@ -66,6 +68,16 @@ pub struct Measurement {
 }
 
 impl Measurement {
+    /// A measurement with one figure.
+    #[cfg(test)]
+    pub fn single(case: &str, system: &str, metric: Metric, value: f64) -> Self {
+        Self {
+            case: case.into(),
+            system: system.into(),
+            values: [(metric, value)].into(),
+        }
+    }
+
     /// One figure.
     pub fn get(&self, metric: Metric) -> Option<f64> {
         self.values.get(&metric).copied()
@@ -75,6 +87,13 @@ impl Measurement {
     pub fn is_of(&self, system: System) -> bool {
         self.system.starts_with(system.name())
     }
+}
+
+/// One figure of a workload on a system.
+pub fn find(all: &[Measurement], case: &str, system: System, metric: Metric) -> Option<f64> {
+    all.iter()
+        .find(|measured| measured.case == case && measured.is_of(system))?
+        .get(metric)
 }
 
 /// Collects the rounds of each workload and system, in order of first appearance.

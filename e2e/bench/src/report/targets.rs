@@ -3,13 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Measurement, Metric, number};
-use crate::benchmarks::{Name, table::Row};
+use crate::benchmarks::table::Row;
 use crate::http::Protocol;
 use crate::options::spelling;
 use crate::systems::System;
 
 /// A figure compared with a limit.
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Check {
     /// The quantity.
@@ -42,6 +42,15 @@ impl Check {
         }
     }
 
+    /// Makes the limit a multiple of `reference`.
+    pub fn times(self, name: &str, reference: Option<f64>) -> Self {
+        Self {
+            value: ratio(self.value, reference),
+            relative_to: Some(name.into()),
+            ..self
+        }
+    }
+
     /// Whether the value was measured and is within the limit.
     pub fn met(&self) -> bool {
         self.value.is_some_and(|value| {
@@ -56,8 +65,13 @@ impl Check {
     /// The limit as text.
     pub fn bound(&self) -> String {
         let sign = if self.at_least { '≥' } else { '≤' };
+        format!("{sign} {}{}", number(self.limit), self.unit())
+    }
+
+    /// The text that follows a ratio.
+    pub fn unit(&self) -> String {
         let unit = self.relative_to.as_ref().map(|name| format!(" × {name}"));
-        format!("{sign} {}{}", number(self.limit), unit.unwrap_or_default())
+        unit.unwrap_or_default()
     }
 
     /// The value as text.
@@ -188,12 +202,12 @@ impl Line {
 }
 
 /// The quotient, if it is defined.
-pub fn ratio(value: Option<f64>, reference: Option<f64>) -> Option<f64> {
+fn ratio(value: Option<f64>, reference: Option<f64>) -> Option<f64> {
     Some(value? / reference?).filter(|ratio| ratio.is_finite())
 }
 
 /// Checks the table against the required results, then against the goals.
-pub fn check(_: Name, all: &[Measurement]) -> Vec<Check> {
+pub fn checks(all: &[Measurement]) -> Vec<Check> {
     let required = LINES
         .iter()
         .flat_map(|line| line.compare(all, line.bounds[0], true));
@@ -201,4 +215,48 @@ pub fn check(_: Name, all: &[Measurement]) -> Vec<Check> {
         .iter()
         .flat_map(|line| line.compare(all, line.bounds[1], false));
     required.chain(goals).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn required(case: &str, metric: Metric, figures: &[(&str, f64)]) -> Vec<(Option<f64>, bool)> {
+        let all: Vec<_> = figures
+            .iter()
+            .map(|(system, value)| Measurement::single(case, system, metric, *value))
+            .collect();
+        checks(&all)
+            .iter()
+            .filter(|check| check.required)
+            .map(|check| (check.value, check.met()))
+            .collect()
+    }
+
+    #[test]
+    fn each_protocol_must_match_the_faster_peer() {
+        let figures = [
+            ("Flower HTTP/1.1", 8.0),
+            ("Flower h2c", 6.0),
+            ("etcd", 4.0),
+            ("PostgreSQL", 8.0),
+        ];
+        assert_eq!(
+            required("write-256", RATE, &figures),
+            [(Some(1.0), true), (Some(0.75), false)]
+        );
+        assert_eq!(
+            required("write-256", RATE, &figures[..3]),
+            [(None, false); 2]
+        );
+    }
+
+    #[test]
+    fn a_shorter_gap_is_better() {
+        let figures = [("Flower HTTP/1.1", 0.5), ("Flower h2c", 1.5), ("etcd", 2.0)];
+        assert_eq!(
+            required("failover", Metric::Seconds, &figures),
+            [(Some(0.25), true), (Some(0.75), false)]
+        );
+    }
 }

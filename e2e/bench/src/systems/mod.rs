@@ -153,7 +153,7 @@ impl Group {
     pub async fn fill(&self, keys: u32) -> Result<()> {
         let port = self.ports[self.leader().await?];
         let stored = match self.system {
-            System::Flower => flower::fill(self, "fill", keys).await?,
+            System::Flower => flower::fill(self, keys).await?,
             System::Postgres => postgres::fill(port, keys).await?,
             System::Etcd => etcd::fill(port, keys).await?,
             System::Redis => redis::fill(port, keys, false).await?,

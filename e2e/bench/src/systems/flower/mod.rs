@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{Counters, Group};
 use crate::http::{Http, Protocol, Route, metrics::Metrics};
 use crate::workload::{Call, Operation};
-pub use setup::{Setup, admin, fence, leader, report};
+pub use setup::{Setup, leader};
 
 /// The key-value application.
 pub const KV: &str = include_str!("../../../apps/kv.js");
@@ -105,22 +105,28 @@ impl Session {
     }
 }
 
-/// Calls `mutation` for batches of keys and returns the number of stored rows.
-pub async fn fill(group: &Group, mutation: &str, keys: u32) -> Result<u32> {
+/// Loads the keys through the application's `fill` mutation and returns the number of stored rows.
+pub async fn fill(group: &Group, keys: u32) -> Result<u32> {
     let mut session = Session::open(group).await?;
     for from in (0..keys).step_by(1000) {
         let count = (keys - from).min(1000);
         session
-            .mutate(mutation, json!({ "from": from, "count": count }))
+            .mutate("fill", json!({ "from": from, "count": count }))
             .await?;
     }
-    rows(group, group.leader().await?).await
+    records(group, group.leader().await?).await
 }
 
-/// The number of rows that a node stores.
-pub async fn rows(group: &Group, node: usize) -> Result<u32> {
+/// The number of rows and their materialized values that a node stores.
+pub async fn records(group: &Group, node: usize) -> Result<u32> {
     let metrics = Metrics::scrape(group.admin_ports[node]).await?;
     Ok(metrics.get(r#"flower_records{class="data"}"#)? as u32)
+}
+
+/// The size of the first node's data files in MiB.
+pub async fn file_mib(group: &Group) -> Result<f64> {
+    let metrics = Metrics::scrape(group.admin_ports[0]).await?;
+    Ok(metrics.get("flower_file_bytes")? / crate::host::MIB)
 }
 
 /// The counters of a node.

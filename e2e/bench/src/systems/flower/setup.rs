@@ -43,7 +43,7 @@ impl<'a> Setup<'a> {
         let mut group = Group::empty(System::Flower, self.options)?;
         for node in 0..self.nodes {
             let address = self.start_node(&mut group, node).await?;
-            join(&group, node, &address, self.nodes).await?;
+            self.join(&group, node, &address).await?;
         }
         let port = group.admin_ports[0];
         group
@@ -57,8 +57,8 @@ impl<'a> Setup<'a> {
         Ok(group)
     }
 
-    /// Returns the node's peer address.
-    async fn start_node(&self, group: &mut Group, node: usize) -> Result<String> {
+    /// Starts an empty node and returns its peer address.
+    pub async fn start_node(&self, group: &mut Group, node: usize) -> Result<String> {
         let (client, peer, admin) = (free_port()?, free_port()?, free_port()?);
         let address = format!("127.0.0.1:{peer}");
         let mut command = process::command(&self.program);
@@ -79,39 +79,40 @@ impl<'a> Setup<'a> {
         group.add(command, client).await?;
         Ok(address)
     }
-}
 
-async fn join(group: &Group, node: usize, address: &str, size: usize) -> Result<()> {
-    let identify = async || {
-        let member = report(group.admin_ports[node]).await?["identity"]["member"].take();
-        ensure!(!member.is_null(), "the node has no member id");
-        Ok(member)
-    };
-    let member = group.wait("startup", identify).await?;
-    let steps = match node {
-        0 => vec![(
-            "bootstrap",
-            json!({ "cluster": "bench", "group": 0, "address": address, "size": size }),
-        )],
-        _ => vec![
-            ("add-learner", json!({ "address": address })),
-            ("promote", json!({})),
-        ],
-    };
-    for (action, fields) in steps {
-        let attempt = async || {
-            let mut body = fields.clone();
-            body["member"] = member.clone();
-            body["fence"] = fence(group.admin_ports[0]).await?;
-            admin(group.admin_ports[0], action, body).await
+    /// Makes a started node a voter.
+    pub async fn join(&self, group: &Group, node: usize, address: &str) -> Result<()> {
+        let identify = async || {
+            let member = report(group.admin_ports[node]).await?["identity"]["member"].take();
+            ensure!(!member.is_null(), "the node has no member id");
+            Ok(member)
         };
-        group.wait(action, attempt).await?;
+        let member = group.wait("startup", identify).await?;
+        let steps = match node {
+            0 => vec![(
+                "bootstrap",
+                json!({ "cluster": "bench", "group": 0, "address": address, "size": self.nodes }),
+            )],
+            _ => vec![
+                ("add-learner", json!({ "address": address })),
+                ("promote", json!({})),
+            ],
+        };
+        for (action, fields) in steps {
+            let attempt = async || {
+                let mut body = fields.clone();
+                body["member"] = member.clone();
+                body["fence"] = fence(group.admin_ports[0]).await?;
+                admin(group.admin_ports[0], action, body).await
+            };
+            group.wait(action, attempt).await?;
+        }
+        Ok(())
     }
-    Ok(())
 }
 
 /// Posts to the admin API.
-pub async fn admin(port: u16, action: &str, body: Value) -> Result<()> {
+async fn admin(port: u16, action: &str, body: Value) -> Result<()> {
     once(
         port,
         Method::POST,
@@ -123,13 +124,13 @@ pub async fn admin(port: u16, action: &str, body: Value) -> Result<()> {
 }
 
 /// A node's report.
-pub async fn report(port: u16) -> Result<Value> {
+async fn report(port: u16) -> Result<Value> {
     let body = once(port, Method::GET, "/v1/admin/report", String::new()).await?;
     Ok(serde_json::from_slice(&body)?)
 }
 
 /// The precondition for an admin request under the current membership.
-pub async fn fence(port: u16) -> Result<Value> {
+async fn fence(port: u16) -> Result<Value> {
     Ok(json!({ "configuration": report(port).await?["configuration"]["version"] }))
 }
 

@@ -1,0 +1,67 @@
+//! mimalloc beside the system allocator: idle, during bursts, and after them.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+
+use super::table::Row;
+use crate::host::usage;
+use crate::http::Protocol;
+use crate::options::{Options, spelling};
+use crate::report::Samples;
+use crate::systems::{Group, flower};
+
+/// Alternates between two groups that differ only in their allocator.
+pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    let other = options.flower_system_allocator.clone();
+    let other =
+        other.context("set --flower-system-allocator, or run `cargo e2e bench allocator`")?;
+    let mut setup = flower::Setup::new(options, flower::KV)?;
+    let mut groups = vec![("Flower, mimalloc", setup.start().await?)];
+    setup.program = other;
+    groups.push(("Flower, system", setup.start().await?));
+    rest("idle", options.duration(), &groups, samples).await?;
+
+    let keys = options.size(100_000, 10_000);
+    for (_, group) in &groups {
+        group.fill(keys).await?;
+    }
+    for _ in 0..options.rounds() {
+        for row in [Row::Write256, Row::ReadMiss] {
+            let load = row.load(keys).expect("a throughput row");
+            for (label, group) in &groups {
+                usage::settle().await;
+                let mut values = load
+                    .measure(group, Protocol::Http1, options.duration())
+                    .await?;
+                values.retain(|metric, _| metric.is_basic());
+                samples.add(&spelling(&row), label, values);
+            }
+        }
+        groups.reverse();
+    }
+    groups.sort_by_key(|(label, _)| *label);
+    let seconds = options.size(15, 2);
+    rest(
+        &format!("{seconds} s after the bursts"),
+        Duration::from_secs(seconds),
+        &groups,
+        samples,
+    )
+    .await
+}
+
+/// Records each leader's memory after a pause.
+async fn rest(
+    case: &str,
+    pause: Duration,
+    groups: &[(&str, Group)],
+    samples: &mut Samples,
+) -> Result<()> {
+    tokio::time::sleep(pause).await;
+    for (label, group) in groups {
+        let leader = &group.processes[group.leader().await?];
+        samples.add(case, label, super::memory(leader)?);
+    }
+    Ok(())
+}

@@ -1,0 +1,149 @@
+//! Limits on counts that vary little between machines, for continuous integration.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use clap::ValueEnum;
+use serde::Deserialize;
+
+use super::table::{self, Row};
+use crate::http::Protocol;
+use crate::options::{Options, spelling};
+use crate::report::{Measurement, Metric, Samples, find, targets::Check};
+use crate::systems::{Group, System};
+
+const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/budgets.json");
+const KEYS: u32 = 10_000;
+const DURATION: Duration = Duration::from_secs(2);
+
+/// The metrics that may have a budget.
+const COUNTS: [Metric; 4] = [
+    Metric::FsyncsPerCall,
+    Metric::AllocationsPerCall,
+    Metric::MutationsPerEntry,
+    Metric::WakeupsPerSecond,
+];
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Budget {
+    row: String,
+    metric: Metric,
+    min: Option<f64>,
+    max: Option<f64>,
+}
+
+impl Budget {
+    fn checks(&self, all: &[Measurement]) -> Vec<Check> {
+        let value = find(all, &self.row, System::Flower, self.metric);
+        let check = |limit, at_least| {
+            let side = if at_least { "minimum" } else { "maximum" };
+            let title = format!(
+                "{}: {side} {}",
+                self.row,
+                self.metric.label().to_lowercase()
+            );
+            Check {
+                at_least,
+                ..Check::at_most(&title, value, limit)
+            }
+        };
+        let minimum = self.min.map(|limit| check(limit, true));
+        minimum
+            .into_iter()
+            .chain(self.max.map(|limit| check(limit, false)))
+            .collect()
+    }
+}
+
+fn parse(text: &str) -> Result<Vec<Budget>> {
+    let budgets: Vec<Budget> = serde_json::from_str(text)?;
+    for Budget {
+        row,
+        metric,
+        min,
+        max,
+    } in &budgets
+    {
+        ensure!(Row::from_str(row, false).is_ok(), "unknown row {row}");
+        ensure!(
+            COUNTS.contains(metric),
+            "{row}: {} is not a stable count",
+            metric.label()
+        );
+        ensure!(min.is_some() || max.is_some(), "{row}: set min or max");
+    }
+    Ok(budgets)
+}
+
+fn read() -> Result<Vec<Budget>> {
+    let text = std::fs::read_to_string(FILE).with_context(|| format!("cannot read {FILE}"))?;
+    parse(&text).with_context(|| format!("{FILE} is invalid"))
+}
+
+/// Measures the rows that have a budget.
+pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    let budgets = read()?;
+    let group = Group::start(System::Flower, options).await?;
+    if group.counters(0, &mut []).await?.allocations.is_none() {
+        eprintln!("warning: flower was built without the count-allocations feature");
+    }
+    let mut record = |row: &Row, mut values: crate::report::Values| {
+        values.retain(|metric, _| COUNTS.contains(metric) || *metric == Metric::Failed);
+        samples.add(&spelling(row), System::Flower.name(), values);
+    };
+    tokio::time::sleep(DURATION).await;
+    record(&Row::Idle, table::idle(&group, 2 * DURATION).await?);
+    group.fill(KEYS).await?;
+    for row in Row::value_variants() {
+        if let Some(load) = row.load(KEYS)
+            && budgets.iter().any(|budget| budget.row == spelling(row))
+        {
+            record(row, load.measure(&group, Protocol::Http1, DURATION).await?);
+        }
+    }
+    Ok(())
+}
+
+/// Compares the counts with the budgets. A count that was not measured fails.
+pub fn checks(all: &[Measurement]) -> Result<Vec<Check>> {
+    Ok(read()?
+        .iter()
+        .flat_map(|budget| budget.checks(all))
+        .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_counters_fail_every_committed_budget() {
+        let checks = checks(&[]).unwrap();
+        assert!(!checks.is_empty());
+        assert!(checks.iter().all(|check| check.required && !check.met()));
+    }
+
+    #[test]
+    fn both_limits_apply() {
+        let budgets =
+            parse(r#"[{"row": "write", "metric": "fsyncsPerCall", "min": 1, "max": 2}]"#).unwrap();
+        let met = |count| {
+            let all = [Measurement::single(
+                "write",
+                "Flower",
+                Metric::FsyncsPerCall,
+                count,
+            )];
+            budgets[0].checks(&all).iter().all(Check::met)
+        };
+        assert_eq!([0.5, 1.0, 2.0, 2.5].map(met), [false, true, true, false]);
+    }
+
+    #[test]
+    fn times_and_mistakes_are_rejected() {
+        assert!(parse(r#"[{"row": "write", "metric": "p99Ms", "max": 1}]"#).is_err());
+        assert!(parse(r#"[{"row": "wirte", "metric": "fsyncsPerCall", "max": 1}]"#).is_err());
+        assert!(parse(r#"[{"row": "write", "metric": "fsyncsPerCall"}]"#).is_err());
+    }
+}

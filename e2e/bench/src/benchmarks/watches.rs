@@ -1,0 +1,205 @@
+//! The delay between a write and its delivery to open watches.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use bytes::BytesMut;
+use h2::RecvStream;
+use http::Method;
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::mpsc;
+use tokio::task::JoinSet;
+
+use crate::host::{TIMEOUT, usage};
+use crate::http::{Protocol, Route, http2, metrics::Metrics};
+use crate::load::Latencies;
+use crate::options::Options;
+use crate::report::{Metric, Samples, Values, number};
+use crate::systems::{Group, System, flower};
+use crate::workload::{Call, Operation};
+
+const WATCHES_PER_CONNECTION: u32 = 100;
+
+/// Measures watches that each have their own key, and watches that all share one.
+pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    let mut setup = flower::Setup::new(options, flower::KV)?;
+    setup.settings = &[
+        ("FLOWER_LIMIT_WATCHES", "10000"),
+        ("FLOWER_LIMIT_WATCH_OPENS", "100000"),
+    ];
+    for &count in options.size::<&[u32]>(&[1_000, 10_000], &[1_000]) {
+        for (keys, shape) in [(count, "one key each"), (1, "same key")] {
+            let group = setup.start().await?;
+            group.fill(keys).await?;
+            let leader = group.leader().await?;
+            let mut watches = Watches::open(group.ports[leader], count, keys).await?;
+            let open = Metrics::scrape(group.admin_ports[leader])
+                .await?
+                .get("flower_watches")?;
+            ensure!(
+                open == f64::from(count),
+                "{open} of {count} watches are open"
+            );
+            let case = format!("{} watches, {shape}", number(open));
+            for _ in 0..options.rounds() {
+                samples.add(
+                    &case,
+                    System::Flower.name(),
+                    watches.measure(&group, leader, options.duration()).await?,
+                );
+            }
+        }
+    }
+    Ok(())
+}
+
+struct Delivery {
+    key: u32,
+    value: String,
+    at: Instant,
+}
+
+struct Watches {
+    count: u32,
+    keys: u32,
+    readers: JoinSet<Result<()>>,
+    deliveries: mpsc::UnboundedReceiver<Delivery>,
+}
+
+impl Watches {
+    /// Opens `count` watches spread over `keys` keys, and checks their initial results.
+    async fn open(port: u16, count: u32, keys: u32) -> Result<Self> {
+        let route = Route::new(
+            Method::POST,
+            "/v1/p/_/watch",
+            &[("content-type", "application/json")],
+        );
+        let (sender, deliveries) = mpsc::unbounded_channel();
+        let mut watches = Self {
+            count,
+            keys,
+            readers: JoinSet::new(),
+            deliveries,
+        };
+        for first in (0..count).step_by(WATCHES_PER_CONNECTION as usize) {
+            let mut connection = http2::Connection::open(port).await?;
+            for index in first..count.min(first + WATCHES_PER_CONNECTION) {
+                let key = Call::new(Operation::Read, index % keys).key;
+                let body = json!({ "queries": [{ "name": "get", "args": { "k": key } }] });
+                let response = connection
+                    .start(&route, None, body.to_string().into())
+                    .await?;
+                ensure!(
+                    response.status().is_success(),
+                    "watch {index} was refused: {}",
+                    response.status()
+                );
+                watches
+                    .readers
+                    .spawn(read(response.into_body(), index % keys, sender.clone()));
+            }
+        }
+        for _ in 0..count {
+            let delivery = watches.next().await?;
+            Call::new(Operation::Read, delivery.key).check(delivery.value.as_bytes())?;
+        }
+        Ok(watches)
+    }
+
+    async fn next(&mut self) -> Result<Delivery> {
+        tokio::select! {
+            biased;
+            Some(delivery) = self.deliveries.recv() => Ok(delivery),
+            Some(ended) = self.readers.join_next() => {
+                ended??;
+                bail!("the server closed a watch")
+            }
+            () = tokio::time::sleep(TIMEOUT) => bail!("a watch did not receive its update"),
+        }
+    }
+
+    /// Writes one key at a time and waits for all its watchers.
+    async fn measure(&mut self, group: &Group, node: usize, duration: Duration) -> Result<Values> {
+        let mut writer = group.connect(node, Protocol::Http1, 1).await?.remove(0);
+        let [mut writes, mut after_request, mut after_response] = <[Latencies; 3]>::default();
+        let start = Instant::now();
+        while start.elapsed() < duration {
+            let key = rand::random_range(0..self.keys);
+            let call = Call::new(Operation::Write, key);
+            let sent = Instant::now();
+            writer.call(&call).await?;
+            let acknowledged = Instant::now();
+            writes.record(acknowledged - sent);
+            for _ in 0..self.count / self.keys {
+                let delivery = self.next().await?;
+                ensure!(
+                    delivery.key == key && delivery.value == call.value,
+                    "a watch received a wrong value: {}",
+                    delivery.value
+                );
+                after_request.record(delivery.at - sent);
+                after_response.record(delivery.at.saturating_duration_since(acknowledged));
+            }
+        }
+        let mut values = after_request.values();
+        values.extend([
+            (Metric::AcknowledgedMs, writes.values()[&Metric::P50Ms]),
+            (
+                Metric::AfterAcknowledgedMs,
+                after_response.values()[&Metric::P50Ms],
+            ),
+            (
+                Metric::ResidentMib,
+                usage::resident_mib(&group.processes[node])?,
+            ),
+        ]);
+        Ok(values)
+    }
+}
+
+/// Forwards the values of one event stream with their arrival times.
+async fn read(
+    mut stream: RecvStream,
+    key: u32,
+    deliveries: mpsc::UnboundedSender<Delivery>,
+) -> Result<()> {
+    let mut buffer = BytesMut::new();
+    while let Some(chunk) = http2::chunk(&mut stream).await? {
+        let at = Instant::now();
+        buffer.extend_from_slice(&chunk);
+        while let Some(end) = buffer.windows(2).position(|pair| pair == b"\n\n") {
+            for Change { value } in changes(str::from_utf8(&buffer.split_to(end + 2))?)? {
+                deliveries.send(Delivery { key, value, at })?;
+            }
+        }
+    }
+    Ok(())
+}
+
+#[derive(Deserialize)]
+struct Step {
+    changes: Vec<Change>,
+}
+
+#[derive(Deserialize)]
+struct Change {
+    value: String,
+}
+
+fn changes(event: &str) -> Result<Vec<Change>> {
+    let field = |name| {
+        event
+            .lines()
+            .find_map(|line| line.strip_prefix(name))
+            .map(str::trim)
+    };
+    match field("event:") {
+        Some("step") => Ok(serde_json::from_str::<Step>(
+            field("data:").context("an update has no data")?,
+        )?
+        .changes),
+        Some("error") => bail!("a watch failed: {event}"),
+        _ => Ok(Vec::new()),
+    }
+}

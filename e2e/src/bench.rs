@@ -1,0 +1,130 @@
+//! `cargo e2e bench`: builds and installs what `flower-compare` needs, then runs it.
+
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::host::on_path;
+use crate::paths::{root, target};
+use crate::programs;
+use crate::progress::step;
+use crate::run::{run, show};
+
+const NAMES: [&str; 7] = [
+    "table",
+    "footprint",
+    "density",
+    "history",
+    "allocator",
+    "watches",
+    "budgets",
+];
+
+/// Benchmark selection.
+#[derive(clap::Args)]
+pub struct Options {
+    /// The benchmark to run [default: all except budgets]
+    #[arg(value_parser = NAMES)]
+    name: Option<String>,
+    /// Use small data sets and one short round
+    #[arg(long)]
+    quick: bool,
+    /// Exit with status 1 if a required target is missed or a call fails
+    #[arg(long)]
+    gate: bool,
+    /// Format of the results
+    #[arg(long, default_value = "table", value_parser = ["table", "json"])]
+    output: String,
+    /// Record the results in docs/benchmarks
+    #[arg(long, conflicts_with = "quick")]
+    publish: bool,
+    /// Further options for flower-compare, such as --rows and --seconds
+    #[arg(last = true)]
+    more: Vec<String>,
+}
+
+impl Options {
+    fn wants(&self, benchmark: &str) -> bool {
+        self.name.as_deref().is_none_or(|name| name == benchmark)
+    }
+}
+
+/// Runs the benchmarks. `flower-compare` replaces this process, so that it receives its signals.
+pub async fn execute(options: &Options) -> Result<()> {
+    let budgets = options.name.as_deref() == Some("budgets");
+    let mut command = if budgets {
+        Command::new(root().join("e2e/bench/check-budgets"))
+    } else {
+        prepare(options).await?
+    };
+    command
+        .args(options.quick.then_some("--quick"))
+        .args(options.gate.then_some("--gate"))
+        .args(options.publish.then_some("--publish"))
+        .args(["--output", options.output.as_str()])
+        .args(&options.more);
+    if budgets {
+        // The script calls cargo, which must not inherit this program's build variables.
+        return show(command.into()).await;
+    }
+    Err(command.exec()).context("cannot run flower-compare")
+}
+
+async fn prepare(options: &Options) -> Result<Command> {
+    let release = target().join("release");
+    let flower = release.join("flower");
+    let mut command = Command::new(release.join("flower-compare"));
+    command.args(&options.name).arg("--flower").arg(&flower);
+    if options.wants("table") {
+        if !has_postgres() && on_path("apt-get") {
+            install("postgresql").await?;
+        }
+        programs::build_if(|program| program == "etcd").await?;
+        command.arg("--etcd").arg(programs::path("etcd")?);
+    }
+    if options.wants("density") && !on_path("redis-server") && on_path("apt-get") {
+        install("redis-server").await?;
+    }
+    if options.wants("allocator") {
+        let copy = release.join("flower-system-allocator");
+        build(&["--no-default-features"]).await?;
+        std::fs::copy(&flower, &copy)?;
+        command.arg("--flower-system-allocator").arg(copy);
+    }
+    build(&[]).await?;
+    Ok(command)
+}
+
+async fn build(flags: &[&str]) -> Result<()> {
+    let mut cargo = tokio::process::Command::new("cargo");
+    cargo
+        .args(["build", "--locked", "--release", "--bins"])
+        .args(["-p", "flower-node", "-p", "flower-compare"])
+        .args(flags)
+        // Features of the other workspace members would enable the test hooks.
+        .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
+        .current_dir(root());
+    show(cargo).await
+}
+
+fn has_postgres() -> bool {
+    let versions = std::fs::read_dir("/usr/lib/postgresql");
+    versions
+        .into_iter()
+        .flatten()
+        .flatten()
+        .any(|version| version.path().join("bin/postgres").exists())
+}
+
+async fn install(package: &str) -> Result<()> {
+    let line = "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends";
+    let args: Vec<&str> = line.split(' ').chain([package]).collect();
+    step(&format!("installing {package}"), async {
+        run("apt-get", &["update", "-q"]).await?;
+        run("env", &args).await
+    })
+    .await
+    .with_context(|| format!("cannot install {package}; install it or run as root"))?;
+    Ok(())
+}
