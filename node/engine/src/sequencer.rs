@@ -25,7 +25,10 @@ use bytes::Bytes;
 use flower_api::{Revision, limits};
 
 use crate::{
-    data::{entry::EntryKind, view::Patch},
+    data::{
+        entry::EntryKind,
+        view::{Layers, Patch},
+    },
     txn::receipt::{Fingerprint, key_reused},
 };
 
@@ -38,6 +41,9 @@ use batch::{Batch, Proposed, Verdict, mix, overloaded, timed_out};
 use preparing::{Next, Preparations, Preparing, is_mutation};
 pub use types::*;
 use waiting::Waiting;
+
+/// Mutations in a batch beyond which the fixed cost of a log entry matters little.
+const LARGE_BATCH: usize = 32;
 
 /// Bounds of a lane.
 #[derive(Debug, Clone)]
@@ -312,7 +318,7 @@ impl Lane {
             self.filling.push_back(Batch {
                 kind,
                 patches: Vec::new(),
-                layers: Vec::new(),
+                layers: Layers::default(),
                 opened_ms: now.mono_ms,
                 bytes: 0,
                 revision: drawn.revision,
@@ -322,7 +328,8 @@ impl Lane {
         }
         if let Some(batch) = self.filling.back_mut() {
             batch.bytes += patch.size() + unkept;
-            batch.push(patch);
+            batch.layers.push(patch.clone());
+            batch.patches.push(patch);
             batch.revision = drawn.revision;
             batch.stamp_ms = drawn.now_ms;
             batch.verdicts.push((job, verdict));
@@ -477,8 +484,11 @@ impl Lane {
             .filling
             .front()
             .filter(|b| b.kind == EntryKind::Mutations)?;
-        let idle = self.queue.is_empty() && self.preparing.is_empty() && self.proposed.is_empty();
-        Some(batch.opened_ms + self.linger_ms).filter(|until| !idle && now.mono_ms < *until)
+        let idle = self.queue.is_empty() && self.preparing.is_empty();
+        // With half of the calls in each, one batch replicates while the next is evaluated.
+        let large = batch.patches.len() >= self.queue.len().max(LARGE_BATCH);
+        let ready = self.proposed.is_empty() && (idle || large);
+        Some(batch.opened_ms + self.linger_ms).filter(|until| !ready && now.mono_ms < *until)
     }
 
     fn propose(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -562,7 +572,7 @@ impl Lane {
         let proposed = self.proposed.iter().map(|p| &p.batch);
         proposed
             .chain(&self.filling)
-            .flat_map(|b| b.layers.iter().cloned())
+            .flat_map(|b| b.layers.patches().iter().cloned())
             .collect()
     }
 

@@ -741,3 +741,32 @@ fn receipts_are_seen_through_the_overlay() {
     let judged = receipt::judge(&view, &call.scope, &call.key, call.fingerprint, 1, 1).unwrap();
     assert_eq!(judged, receipt::Judged::Replay(receipt));
 }
+
+#[test]
+fn a_batch_lingers_only_for_calls_in_progress_and_only_briefly() {
+    let mut bench = Bench::new(LaneSettings::default());
+    bench.lane = bench.lane.with_linger(10);
+    bench.lead(1);
+    let (alone, ..) = preparing(&bench.call(1, "alone", "{}"));
+    let batch = proposed(&bench.prepared(alone, 10))[0].0;
+    bench.step(Event::Applied { batch });
+
+    let (mut job, ..) = preparing(&bench.call(2, "a", "{}"));
+    bench.call(3, "b", "{}");
+    bench.call(4, "slow", "{}");
+    for _ in 0..2 {
+        let effects = bench.prepared(job, 10);
+        assert!(proposed(&effects).is_empty());
+        job = preparing(&effects).0;
+    }
+    bench.now.mono_ms = 9;
+    let effects = bench.lane.step(Event::Deadline, bench.now);
+    assert!(matches!(effects[..], [Effect::WakeAt { mono_ms: 10 }]));
+    bench.now.mono_ms = 10;
+    let batches = proposed(&bench.step(Event::Deadline));
+    assert_eq!(
+        batches[0].1.patches.len(),
+        3,
+        "two mutations and the revision"
+    );
+}

@@ -13,8 +13,10 @@ use crate::error::ViewError;
 
 use super::key::Space;
 
+mod layers;
 mod overlay;
 
+pub use layers::Layers;
 pub use overlay::Overlay;
 
 /// Order of a scan.
@@ -66,6 +68,13 @@ pub struct Patch {
 }
 
 impl Patch {
+    /// A patch of writes that are sorted by space and key, without duplicates.
+    pub fn from_sorted(writes: Vec<Write>) -> Self {
+        let patch = Self { writes };
+        debug_assert!(patch.is_well_formed());
+        patch
+    }
+
     /// The writes, sorted by (space, key).
     pub fn writes(&self) -> &[Write] {
         &self.writes

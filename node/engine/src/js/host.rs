@@ -175,6 +175,15 @@ fn ranges<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Er
             Ok(db.open(&wanted(&table, &index, &range, desc, most))? as f64)
         }
     );
+    acts!(
+        host,
+        ctx,
+        slot,
+        "first",
+        |db, table: String, index: String, range: String, desc: bool, most: f64| {
+            db.first(&wanted(&table, &index, &range, desc, most))
+        }
+    );
     acts!(host, ctx, slot, "next", |db, cursor: f64, most: f64| {
         db.next(cursor as usize, limit(most).unwrap_or(0))
     });

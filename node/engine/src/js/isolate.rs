@@ -34,8 +34,8 @@ use crate::{
 
 /// No bundle is larger; the setting, which may allow less, is the caller's to check.
 const LARGEST_BUNDLE: u64 = 2 * limits::BUNDLE_BYTES;
-/// Calls after which an isolate is replaced.
-const MOST_CALLS: u32 = 10_000;
+/// Calls after which an isolate is replaced. Reloading delays the queued calls by milliseconds.
+const MOST_CALLS: u32 = 100_000;
 
 /// One QuickJS runtime for one deployment. Not `Send`: it lives and dies on one thread, whose
 /// stack is at least four times `Limits::stack_bytes`. Module-level variables of a bundle
@@ -314,7 +314,7 @@ impl Isolate {
         self.failed_cost
     }
 
-    /// Whether this isolate must be dropped and a new one made: it has served 10,000 calls,
+    /// Whether this isolate must be dropped and a new one made: it has served 100,000 calls,
     /// ran out of memory, was interrupted, left work behind, or holds too much.
     pub fn must_recycle(&self) -> bool {
         self.spent || self.calls >= MOST_CALLS || self.heap_bytes() > self.limits.heap_bytes / 2

@@ -57,6 +57,8 @@
    * @param {string} context Prefix of the error message, such as "orders.insert".
    */
   function encode(value, context) {
+    if (value === undefined) return "null";
+    if (typeof value === "string") return stringify(value);
     try {
       return stringify(value, check) ?? "null";
     } catch (error) {

@@ -94,13 +94,18 @@
     c = ((c << 21) | (c >>> 11)) + sum | 0;
     return sum >>> 0;
   }
-  function random() {
+  // Mixes the seed on first use; most calls draw no random numbers.
+  function draw() {
     note("random numbers");
+    if (counter === 1) for (let i = 0; i < 12; i++) next();
+  }
+  function random() {
+    draw();
     const high = next() >>> 5, low = next() >>> 6;
     return (high * 67_108_864 + low) / 9_007_199_254_740_992;
   }
   function uuid() {
-    note("random numbers");
+    draw();
     const words = [next(), next(), next(), next()];
     words[1] = ((words[1] & 0xffff0fff) | 0x4000) >>> 0;
     words[2] = ((words[2] & 0x3fffffff) | 0x80000000) >>> 0;
@@ -574,6 +579,7 @@
     }
     return apply(original, JSON, [value, replacer, space]);
   });
+  const nativeParse = JSON.parse;
   replace(JSON, "parse", (original) => function (text, reviver) {
     const source = String(text);
     if (source.length > SMALL) cost(source.length);
@@ -672,6 +678,11 @@
     now,
     random,
     uuid,
+    // JSON.parse for text from the node: charged alike, without the argument handling.
+    parse(text) {
+      if (text.length > SMALL) cost(text.length);
+      return nativeParse(text);
+    },
     // Whether clock and random numbers are refused from now on; answers what held before.
     pure(from) {
       const before = pure;
@@ -688,7 +699,6 @@
       b = high | 0;
       c = imul(low ^ high, 0x9e3779b1) | 0;
       counter = 1;
-      for (let i = 0; i < 12; i++) next();
     },
   };
 });

@@ -5,15 +5,17 @@
 (function (host, stamp, encode) {
   "use strict";
   const KIND = Symbol.for("flower.kind");
-  const { parse, stringify } = JSON;
-  const { freeze, keys: keysOf, isFrozen } = Object;
+  const { stringify } = JSON;
+  const { parse } = stamp;
+  const { freeze, keys: keysOf, values: valuesOf, isFrozen } = Object;
   const isArray = Array.isArray;
   const CHUNK = 64;
 
   function deepFreeze(value) {
     if (typeof value === "object" && value !== null && !isFrozen(value)) {
       freeze(value);
-      for (const key of keysOf(value)) deepFreeze(value[key]);
+      const items = valuesOf(value);
+      for (let i = 0; i < items.length; i++) if (typeof items[i] === "object") deepFreeze(items[i]);
     }
     return value;
   }
@@ -85,18 +87,22 @@
     return value;
   }
 
-  function whereText(where, name) {
+  function whereText(where, name, method) {
     if (where === undefined) return "{}";
     if (typeof where !== "object" || where === null || isArray(where)) {
       throw new TypeError(`${name}.range() takes an object: { field: value or { gt, gte, lt, lte } }`);
     }
-    for (const field of keysOf(where)) {
-      const value = bound(where[field], `${name}.range: '${field}'`);
+    const fields = keysOf(where);
+    for (let i = 0; i < fields.length; i++) {
+      const field = fields[i];
+      const value = where[field];
+      if (typeof value === "string") continue;
+      bound(value, `${name}.range: '${field}'`);
       if (typeof value === "object" && value !== null) {
         for (const op of keysOf(value)) bound(value[op], `${name}.range: '${field}.${op}'`);
       }
     }
-    return encode(where, `${name}.range`);
+    return encode(where, method);
   }
 
   function wholeNumber(n, what) {
@@ -155,10 +161,9 @@
     }
     first(extra) {
       noExtra(extra, "first", FILTER);
-      const cursor = this.#open(this.#least(1));
-      const rows = parse(host.next(cursor, 1));
-      host.close(cursor);
-      return rows.length > 0 ? deepFreeze(rows[0]) : null;
+      this.#fresh();
+      const row = host.first(this.#table, this.#index, this.#where, this.#desc, this.#limit);
+      return row === "" ? null : fromText(row);
     }
     all(extra) {
       noExtra(extra, "all", FILTER);
@@ -333,7 +338,7 @@
       if (extra !== undefined && !isCallback(where, extra, items)) {
         noExtra(extra, method, "one argument; use .desc() and .take(n) for order and limit");
       }
-      return new Range(name, index, whereText(where, label), false, -1, overValues);
+      return new Range(name, index, whereText(where, label, method), false, -1, overValues);
     };
   }
 
@@ -372,13 +377,16 @@
   }
 
   function writers(name) {
+    const patch = `${name}.patch`;
     return {
       insert: unary(`${name}.insert`, (row, method) => host.insert(name, rowText(row, method))),
       patch(id, changes, extra) {
         noExtra(extra, "patch", "two arguments");
-        const text = rowText(changes, `${name}.patch`);
-        const removed = keysOf(changes).filter((key) => changes[key] === undefined);
-        host.patch(name, idText(id, `${name}.patch`), text, stringify(removed));
+        const text = rowText(changes, patch);
+        const keys = keysOf(changes);
+        const removed = [];
+        for (let i = 0; i < keys.length; i++) if (changes[keys[i]] === undefined) removed.push(keys[i]);
+        host.patch(name, idText(id, patch), text, removed.length === 0 ? "[]" : stringify(removed));
       },
       replace(id, row, extra) {
         noExtra(extra, "replace", "two arguments");
@@ -398,7 +406,7 @@
     return api;
   }
 
-  const handlers = new Map();
+  const handlers = Object.create(null);
   const READERS = {
     query: "a query cannot write; declare a mutation",
     derived: "a derived value cannot write",
@@ -513,7 +521,7 @@
     load(namespace, sdk, tablesText, derivedText) {
       makeFault = sdk.fault;
       for (const value of sdk.declared().values) values.set(value.name, value);
-      for (const [name, { handler }] of functions(namespace)) handlers.set(name, handler);
+      for (const [name, { handler }] of functions(namespace)) handlers[name] = handler;
       const tables = parse(tablesText);
       const derived = parse(derivedText);
       databases = {
@@ -536,8 +544,9 @@
     invoke(kind, name, argsText) {
       try {
         input = parse(argsText);
-        const text = encode(handlers.get(name)(databases[kind], input), "invalid result");
-        settle(true);
+        const handler = handlers[name];
+        const text = encode(handler(databases[kind], input), "invalid result");
+        if (values.size > 0) settle(true);
         return `r${text}`;
       } catch (error) {
         return thrown(error);

@@ -11,7 +11,7 @@ use super::{BatchId, JobId, Reply};
 use crate::data::{
     entry::{Entry, EntryKind},
     key::{Space, meta},
-    view::{Patch, PatchBuilder},
+    view::{Layers, Patch, PatchBuilder},
 };
 
 /// How a caller will be answered once the batch is applied.
@@ -28,7 +28,7 @@ pub(super) struct Batch {
     pub(super) kind: EntryKind,
     pub(super) patches: Vec<Arc<Patch>>,
     /// The same writes, merged into a few patches that are quick to search.
-    pub(super) layers: Vec<Arc<Patch>>,
+    pub(super) layers: Layers,
     pub(super) opened_ms: u64,
     pub(super) bytes: u64,
     pub(super) revision: Revision,
@@ -45,21 +45,7 @@ pub(super) struct Proposed {
     pub(super) batch: Batch,
 }
 
-/// Layers with more writes than this are not merged further.
-const LAYER_WRITES: usize = 512;
-
 impl Batch {
-    /// Adds a patch. Merging layers of similar size keeps their number logarithmic.
-    pub(super) fn push(&mut self, mut patch: Arc<Patch>) {
-        self.patches.push(patch.clone());
-        while let len @ ..=LAYER_WRITES = patch.writes().len()
-            && let Some(below) = self.layers.pop_if(|below| below.writes().len() < 2 * len)
-        {
-            patch = Arc::new(below.then(&patch));
-        }
-        self.layers.push(patch);
-    }
-
     /// The entry: the patches, then one that moves revision and stamp.
     pub(super) fn entry(&self) -> Entry {
         let mut mark = PatchBuilder::new();

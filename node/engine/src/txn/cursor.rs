@@ -113,6 +113,12 @@ impl Transaction {
         Ok(self.cursors.len() - 1)
     }
 
+    /// The first row of a range as JSON; empty if there is none.
+    pub fn first(&mut self, wanted: &Wanted) -> Result<String> {
+        let mut cursor = self.cursor(wanted)?;
+        Ok(self.advance(&mut cursor, 1)?.pop().unwrap_or_default())
+    }
+
     fn cursor(&mut self, wanted: &Wanted) -> Result<Cursor> {
         self.cost.ranges += 1;
         if self.cost.ranges > self.limits.ranges {

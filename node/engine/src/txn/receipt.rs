@@ -226,7 +226,7 @@ impl Receipt {
     ///
     /// # Panics
     /// Never: postcard into a growing vector does not fail for these types.
-    fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let stored = Stored {
             mutation: self.mutation.clone(),
             fingerprint: self.fingerprint,
@@ -245,7 +245,11 @@ impl Receipt {
         postcard::to_extend(&stored, out).expect("postcard into a vector")
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, ViewError> {
+    /// The inverse of [`Self::encode`].
+    ///
+    /// # Errors
+    /// If the bytes are not a receipt.
+    pub fn decode(bytes: &[u8]) -> Result<Self, ViewError> {
         let bad = |why: String| ViewError(format!("a stored receipt is corrupt: {why}"));
         let (revision, rest) = bytes
             .split_first_chunk::<8>()

@@ -39,17 +39,37 @@ impl View for Overlay {
         direction: Direction,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), ViewError> {
-        let mut written = Merged::new(direction);
-        for (at, patch) in self.patches.iter().enumerate() {
-            // Of a key that several have, the newest one comes first.
-            let turn = match direction {
-                Direction::Forward => !at,
-                Direction::Backward => at,
-            };
-            written.push(turn, patch.range(space, from, to));
-        }
-        scan_merged(&*self.base, written, space, from, to, direction, visit)
+        scan(
+            &*self.base,
+            &self.patches,
+            space,
+            from,
+            to,
+            direction,
+            visit,
+        )
     }
+}
+
+pub(super) fn scan(
+    base: &dyn View,
+    patches: &[Arc<Patch>],
+    space: Space,
+    from: Bound<&[u8]>,
+    to: Bound<&[u8]>,
+    direction: Direction,
+    visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+) -> Result<(), ViewError> {
+    let mut written = Merged::new(direction);
+    for (at, patch) in patches.iter().enumerate() {
+        // Of a key that several have, the newest one comes first.
+        let turn = match direction {
+            Direction::Forward => !at,
+            Direction::Backward => at,
+        };
+        written.push(turn, patch.range(space, from, to));
+    }
+    scan_merged(base, written, space, from, to, direction, visit)
 }
 
 /// The writes of several patches in the order of a scan, each key once. Costs what is taken

@@ -399,7 +399,7 @@ fn prototype_games_reach_nothing() {
 #[test]
 fn an_isolate_is_recycled_after_many_calls() {
     let mut world = function("return 1");
-    for _ in 0..9_999 {
+    for _ in 0..99_999 {
         world.revision += 1;
         world.mutate_raw("f", "{}").unwrap();
     }
