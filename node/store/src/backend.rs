@@ -18,7 +18,7 @@ use redb::{Builder, ReadableDatabase, StorageBackend, TableHandle, WriteTransact
 use crate::{
     disk::{Disk, FileName},
     error::OpenError,
-    tables::{FIRST_FORMAT, FORMAT, OWN, own},
+    tables::{FIRST_FORMAT, FORMAT, JOURNALED_FORMAT, OWN, own},
     upgrade,
 };
 
@@ -113,6 +113,7 @@ fn probe(disk: &dyn Disk, file: FileName) -> Result<Option<u64>, OpenError> {
     match stored_format(&db).map_err(|e| OpenError::from_redb(file, e))? {
         Stored::Nothing => Ok(None),
         Stored::Format(known @ FIRST_FORMAT..=FORMAT) => Ok(Some(known)),
+        Stored::Format(JOURNALED_FORMAT) if file == FileName::Log => Ok(Some(FORMAT)),
         Stored::Format(found) => Err(OpenError::UnknownFormat {
             file,
             found,

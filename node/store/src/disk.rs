@@ -1,6 +1,8 @@
 //! The data directory as a trait, and the real one. Only this module touches `std::fs`; it
 //! knows file names and bytes, never what is in them.
 
+mod writeback;
+
 use std::{
     fmt,
     fs::{self, File, OpenOptions},
@@ -27,16 +29,19 @@ pub enum FileName {
     Identity,
     /// `recovery.json`: a recovery that was accepted and is to be made at the next start.
     Recovery,
+    /// The newest log records, not yet in `raft.redb`.
+    Journal,
 }
 
 impl FileName {
     /// All of them.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Log,
         Self::State,
         Self::Incoming,
         Self::Identity,
         Self::Recovery,
+        Self::Journal,
     ];
 
     /// The name on disk.
@@ -47,6 +52,7 @@ impl FileName {
             Self::Incoming => "state.redb.incoming",
             Self::Identity => "identity.json",
             Self::Recovery => "recovery.json",
+            Self::Journal => "raft.journal",
         }
     }
 }
@@ -145,6 +151,7 @@ pub struct RealDisk {
 #[derive(Debug)]
 struct DataFile {
     file: FileBackend,
+    writeback: Option<writeback::Writeback>,
     _lock: Arc<File>,
 }
 
@@ -167,9 +174,15 @@ impl StorageBackend for DataFile {
     }
     fn sync_data(&self) -> io::Result<()> {
         FSYNCS.fetch_add(1, Ordering::Relaxed);
+        if let Some(writeback) = &self.writeback {
+            writeback.run()?;
+        }
         self.file.sync_data()
     }
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        if let Some(writeback) = &self.writeback {
+            writeback.written(offset, data.len());
+        }
         self.file.write(offset, data)
     }
     fn close(&self) -> io::Result<()> {
@@ -228,9 +241,15 @@ impl Disk for RealDisk {
             .create(true)
             .truncate(false)
             .open(self.path(file))?;
+        let paced = (file == FileName::State).then(|| opened.try_clone());
+        let writeback = paced.transpose()?.map(writeback::Writeback::new);
         let file = FileBackend::new(opened).map_err(io::Error::other)?;
         let _lock = Arc::clone(&self.lock);
-        Ok(Box::new(DataFile { file, _lock }))
+        Ok(Box::new(DataFile {
+            file,
+            writeback,
+            _lock,
+        }))
     }
 
     fn len(&self, file: FileName) -> io::Result<Option<u64>> {

@@ -1,19 +1,19 @@
-//! The log: `raft.redb` with an in-memory tail in front. Appended records are readable at
-//! once, durable after [`Log::flush`]: one commit, whatever was appended, truncated, purged,
-//! voted since the last one. Nothing is written anywhere else, and nothing in `Drop` that a
-//! later opening relies on.
+//! The Raft log: `raft.redb`, with an in-memory tail and an optional journal in front. Changes are
+//! readable at once and durable after [`Log::flush`], which takes one sync. `Drop` writes nothing
+//! that a later start relies on.
 
+mod commit;
+mod journal;
 mod reader;
 mod tail;
 
-use std::{ops::Bound, sync::Arc};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, RwLock};
-use redb::{Durability, WriteTransaction};
 
 pub use self::reader::LogReader;
-use self::tail::{Tail, Work};
+use self::{journal::Journal, tail::Tail};
 use crate::{
     backend::{self, OpenFile},
     disk::{Disk, FileName},
@@ -69,6 +69,7 @@ pub struct Log {
     shared: Arc<Shared>,
     tail_bytes: u64,
     walked: bool,
+    predates_journal: bool,
     /// Held by whoever changes the log's shape in memory.
     turn: Mutex<()>,
     /// Held by a flush.
@@ -79,6 +80,7 @@ pub struct Log {
 struct FileSide {
     /// A failed write leaves a file of unknown content: nothing is written after it.
     failed: Option<Fatal>,
+    journal: Option<Journal>,
 }
 
 struct Shared {
@@ -95,9 +97,18 @@ impl Log {
     pub fn open(disk: &dyn Disk, cache_bytes: u64, tail_bytes: u64) -> Result<Self, OpenError> {
         let found = backend::open(disk, FILE, cache_bytes, &|txn| {
             txn.open_table(LOG)?;
+            txn.open_table(OWN)?.insert(own::JOURNAL, &[0; 8][..])?;
             Ok(())
         })?;
-        let tail = tail::load(&found.open)?;
+        let (mut tail, epoch) = tail::load(&found.open)?;
+        if let Some(epoch @ 1..) = epoch {
+            tail.replay(journal::read(disk, epoch)?)?;
+            let written = commit::write(&found.open, &tail.take_work(), Some(0));
+            tail.written(
+                written.map_err(|e| OpenError::from_redb(FILE, e))?,
+                tail_bytes,
+            );
+        }
         Ok(Self {
             shared: Arc::new(Shared {
                 open: found.open,
@@ -105,6 +116,7 @@ impl Log {
             }),
             tail_bytes,
             walked: found.walked,
+            predates_journal: epoch.is_none(),
             turn: Mutex::default(),
             file: Mutex::default(),
         })
@@ -114,6 +126,37 @@ impl Log {
     /// That work is bounded by what the log holds, which purging bounds, not by the data.
     pub fn walked(&self) -> bool {
         self.walked
+    }
+
+    /// Whether a version without a journal created this log, and none has been used since.
+    pub fn predates_journal(&self) -> bool {
+        self.predates_journal
+    }
+
+    /// Sends small appends to `raft.journal` from now on, which makes flushes several times
+    /// cheaper. Versions without a journal refuse the log until it is closed or opened again.
+    /// `salt` is a random number.
+    ///
+    /// # Errors
+    /// If the file cannot be written. The log goes on without a journal.
+    pub fn start_journal(&self, disk: &dyn Disk, salt: u64) -> std::io::Result<()> {
+        let mut file = self.file.lock();
+        if file.journal.is_none() && file.failed.is_none() {
+            // Journaled records stay in the tail until they are in `raft.redb`.
+            file.journal = Some(Journal::create(disk, self.tail_bytes.max(2) / 2, salt)?);
+        }
+        Ok(())
+    }
+
+    /// Moves the journal's records into `raft.redb` and stops using it.
+    ///
+    /// # Errors
+    /// As [`Log::flush`].
+    pub fn close_journal(&self) -> Result<(), Fatal> {
+        self.write(|file| match file.journal.take() {
+            Some(_) => self.commit(Some(0)).map(drop),
+            None => Ok(()),
+        })
     }
 
     /// A reader; any number, on any thread.
@@ -235,26 +278,48 @@ impl Log {
         Ok(())
     }
 
-    /// Makes everything up to now durable, in one commit with one sync; nothing to write costs
+    /// Makes everything up to now durable, with one sync; nothing to write costs
     /// nothing. What is appended meanwhile is for the next flush.
     ///
     /// # Errors
     /// When the disk fails; no later flush succeeds.
     pub fn flush(&self) -> Result<Flushed, Fatal> {
+        self.write(|file| {
+            let Some(journal) = &mut file.journal else {
+                return self.commit(None);
+            };
+            let tail = self.shared.tail.read();
+            let (frame, last) = (tail.appended_from(journal.next_index), tail.bounds.last);
+            drop(tail);
+            if let Some(frame) = frame
+                && journal.append(frame)?
+            {
+                return Ok(Flushed(last));
+            }
+            let flushed = self.commit(Some(journal.next_epoch()))?;
+            journal.restart();
+            Ok(flushed)
+        })
+    }
+
+    /// Runs one write at a time, and none after a failure.
+    fn write<T>(
+        &self,
+        write: impl FnOnce(&mut FileSide) -> Result<T, redb::Error>,
+    ) -> Result<T, Fatal> {
         let mut file = self.file.lock();
         if let Some(fatal) = &file.failed {
             return Err(fatal.clone());
         }
+        let written = write(&mut file).map_err(|e| Fatal::with(FILE, "writing the log", e));
+        written.inspect_err(|fatal| file.failed = Some(fatal.clone()))
+    }
+
+    fn commit(&self, epoch: Option<u64>) -> Result<Flushed, redb::Error> {
         let work = self.shared.tail.write().take_work();
-        if work.pending.is_due() {
-            match write(&self.shared.open, &work) {
-                Ok(bytes) => self.shared.tail.write().written(bytes, self.tail_bytes),
-                Err(e) => {
-                    let fatal = Fatal::with(FILE, "writing the log", e);
-                    file.failed = Some(fatal.clone());
-                    return Err(fatal);
-                }
-            }
+        if work.pending.is_due() || epoch.is_some() {
+            let bytes = commit::write(&self.shared.open, &work, epoch)?;
+            self.shared.tail.write().written(bytes, self.tail_bytes);
         }
         Ok(Flushed(work.bounds.last))
     }
@@ -263,60 +328,4 @@ impl Log {
     pub fn stats(&self) -> LogStats {
         self.reader().stats()
     }
-}
-
-/// One durable commit of `work`. Returns the bytes of the records in the file afterwards.
-fn write(open: &OpenFile, work: &Work) -> Result<u64, redb::Error> {
-    let mut bytes = work.disk_bytes;
-    let mut txn = open.db.begin_write()?;
-    txn.set_durability(match is_broken(Break::NoFlush) {
-        false => Durability::Immediate,
-        true => Durability::None,
-    })?;
-    write_records(&txn, work, &mut bytes)?;
-    write_own(&txn, work, bytes)?;
-    txn.commit()?;
-    Ok(bytes)
-}
-
-fn write_records(txn: &WriteTransaction, work: &Work, bytes: &mut u64) -> Result<(), redb::Error> {
-    let mut log = txn.open_table(LOG)?;
-    if let Some(purged) = work.bounds.purged.filter(|_| work.pending.purged) {
-        log.retain_in(..=purged.index, |_, raw| forget(bytes, raw))?;
-    }
-    if let Some(from) = work.pending.rewrite_from.filter(|_| work.pending.truncated) {
-        log.retain_in(from.., |_, raw| forget(bytes, raw))?;
-    }
-    let mut end = log.upper_bound_mut(Bound::<u64>::Unbounded)?;
-    for record in &work.records {
-        let raw = record.encode();
-        *bytes += raw.len() as u64;
-        end.insert_before(record.position.index, &raw[..])?;
-    }
-    end.close()?;
-    Ok(())
-}
-
-/// For `retain_in`: drops a record and its bytes from the sum.
-fn forget(bytes: &mut u64, raw: &[u8]) -> bool {
-    *bytes = bytes.saturating_sub(raw.len() as u64);
-    false
-}
-
-fn write_own(txn: &WriteTransaction, work: &Work, bytes: u64) -> Result<(), redb::Error> {
-    let mut own = txn.open_table(OWN)?;
-    own.insert(own::BYTES, &bytes.to_be_bytes()[..])?;
-    if let Some(purged) = work.bounds.purged.filter(|_| work.pending.purged) {
-        own.insert(own::PURGED, &tail::encode_position(purged)[..])?;
-    }
-    if let Some(vote) = work.vote.as_ref().filter(|_| work.pending.vote) {
-        own.insert(own::VOTE, &vote[..])?;
-    }
-    if work.pending.committed {
-        match &work.committed {
-            Some(committed) => own.insert(own::COMMITTED, &committed[..])?,
-            None => own.remove(own::COMMITTED)?,
-        };
-    }
-    Ok(())
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_engine::{Entry, entry::BadEntry};
+use flower_engine::{Entry, Patch, Write, entry::BadEntry};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -46,6 +46,33 @@ pub enum Payload {
     Entry(Arc<Entry>),
     /// A configuration, encoded by the consensus module.
     Membership(Bytes),
+}
+
+impl Payload {
+    /// The patches of an entry; none for the other payloads.
+    pub fn patches(&self) -> &[Arc<Patch>] {
+        match self {
+            Self::Entry(entry) => &entry.patches,
+            Self::Blank | Self::Membership(_) => &[],
+        }
+    }
+}
+
+/// The last write of each key, sorted.
+pub(crate) fn last_writes(patches: &[Arc<Patch>]) -> Vec<&Write> {
+    let mut writes: Vec<&Write> = patches.iter().flat_map(|p| p.writes()).collect();
+    // Stable, so that of equal keys the last patch's write stays last.
+    writes.sort_by(|a, b| (a.space, &a.key).cmp(&(b.space, &b.key)));
+    let mut last: Vec<&Write> = Vec::with_capacity(writes.len());
+    for write in writes {
+        match last.last_mut() {
+            Some(before) if before.space == write.space && before.key == write.key => {
+                *before = write;
+            }
+            _ => last.push(write),
+        }
+    }
+    last
 }
 
 /// Bytes are not a record.

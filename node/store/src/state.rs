@@ -1,7 +1,11 @@
-//! The state: `state.redb` and its only writer. One commit an entry, in memory and redb's
-//! cache; durable at checkpoints only, which ask for proof that the log is. What was applied
-//! since the last checkpoint is applied again from the log after a crash; so dropping the
-//! writer writes nothing.
+//! `state.redb` and its only writer. Entries go into non-durable commits, which a checkpoint makes
+//! durable once the log is. After a crash the rest is replayed from the log, so dropping the writer
+//! writes nothing.
+//!
+//! Several entries share one commit. Until then, views read their writes from a buffer. Entries
+//! applied during a checkpoint exist only in that buffer.
+
+mod checkpoint;
 
 use std::sync::Arc;
 
@@ -13,19 +17,18 @@ use crate::{
     backend::{self, OpenFile},
     disk::{Disk, FileName},
     error::{Fatal, OpenError},
-    log::Flushed,
-    record::{LogPosition, Payload},
-    sabotage::{Break, is_broken},
+    record::{LogPosition, Payload, last_writes},
     tables::{self, OWN, own},
     value_cache::{ValueCache, ValueCacheStats},
     view::{Registry, Standing, StateView, Totals, Views, seq_of},
 };
 
+pub use checkpoint::{Checkpoint, CheckpointResult};
+
 const FILE: FileName = FileName::State;
-/// A file up to this size is measured at some checkpoints: measuring walks all its pages.
-const MEASURED_FILE_BYTES: u64 = 32 << 20;
-/// One checkpoint in so many measures.
-const MEASURED_EVERY: u64 = 16;
+/// Limits of the write buffer while no checkpoint runs.
+const BUFFER_ENTRIES: usize = 32;
+const BUFFER_BYTES: u64 = 256 << 10;
 
 /// Proof that the state is durable up to a position; made only by [`State::checkpoint`] and by
 /// installing an image.
@@ -107,6 +110,16 @@ struct Measured {
     fragmented: u64,
 }
 
+/// The entries since the last commit. Their writes are in the newest view.
+#[derive(Default)]
+struct Buffer {
+    /// Contains all of them, if it is open.
+    txn: Option<WriteTransaction>,
+    entries: usize,
+    bytes: u64,
+    membership: Option<(LogPosition, Bytes)>,
+}
+
 /// The writer.
 pub struct State {
     disk: Arc<dyn Disk>,
@@ -120,12 +133,17 @@ pub struct State {
     durable: Option<LogPosition>,
     measured: Option<Measured>,
     checkpoints: u64,
+    /// Shared with the checkpoint in progress.
+    checkpointing: Arc<()>,
+    buffer: Buffer,
     failed: Option<Fatal>,
 }
 
 impl Drop for State {
     fn drop(&mut self) {
         self.open.seal();
+        // The database waits for its transaction when it closes.
+        self.buffer.txn = None;
     }
 }
 
@@ -159,6 +177,8 @@ impl State {
             standing,
             measured: None,
             checkpoints: 0,
+            checkpointing: Arc::default(),
+            buffer: Buffer::default(),
             failed: None,
         };
         let report = OpenReport {
@@ -192,8 +212,7 @@ impl State {
         self.views.clone()
     }
 
-    /// Writes an entry and moves the applied position, in one commit that is not yet durable;
-    /// afterwards [`State::view`] shows it. Blank and membership entries move it too.
+    /// Applies an entry. [`State::view`] shows it at once; the next checkpoint makes it durable.
     ///
     /// # Errors
     /// When the disk fails; the state is not to be used afterwards.
@@ -209,54 +228,87 @@ impl State {
             "entry {position} after {:?}",
             self.standing.applied
         );
-        let what = format_args!("applying entry {position}").to_string();
-        let writes = merged(payload);
-        let standing = match self.write(position, payload, &writes) {
-            Ok(standing) => standing,
-            Err(e) => return Err(self.fail(&what, e)),
+        let writes = last_writes(payload.patches());
+        let bytes = match payload {
+            Payload::Blank => 0,
+            Payload::Entry(entry) => entry.size(),
+            Payload::Membership(bytes) => bytes.len() as u64,
         };
         for write in &writes {
             self.cache
                 .written(write.space, &write.key, seq_of(Some(position)));
         }
+        self.buffer.entries += 1;
+        self.buffer.bytes += bytes;
+        if let Payload::Membership(bytes) = payload {
+            self.buffer.membership = Some((position, bytes.clone()));
+        }
+        let what = || format!("applying entry {position}");
+        let mut standing = self.standing.clone();
+        standing.advance(position, payload);
+        let checkpointing = self.is_checkpointing();
+        if checkpointing {
+            let counted = self.view().count(&writes, &mut standing.totals);
+            counted.map_err(|e| self.fail(&what(), e))?;
+        } else {
+            let written = self.write(&writes, &mut standing.totals);
+            written.map_err(|e| self.fail(&what(), e))?;
+        }
         self.standing = standing;
-        self.publish(&what)?;
+        if checkpointing
+            || (self.buffer.entries < BUFFER_ENTRIES && self.buffer.bytes < BUFFER_BYTES)
+        {
+            let membership = self.buffer.membership.clone();
+            self.views
+                .publish(self.view().with_writes(&writes, &self.standing, membership));
+        } else {
+            self.commit(&what())?;
+        }
         Ok(Applied {
             position,
             writes: writes.len(),
-            bytes: match payload {
-                Payload::Blank => 0,
-                Payload::Entry(entry) => entry.size(),
-                Payload::Membership(bytes) => bytes.len() as u64,
-            },
+            bytes,
         })
     }
 
-    fn write(
-        &self,
-        position: LogPosition,
-        payload: &Payload,
-        writes: &[&Write],
-    ) -> Result<Standing, redb::Error> {
-        let mut standing = self.standing.clone();
-        standing.applied = Some(position);
+    /// A transaction that contains the write buffer.
+    fn transaction(&mut self) -> Result<WriteTransaction, redb::Error> {
+        if let Some(txn) = self.buffer.txn.take() {
+            return Ok(txn);
+        }
         let mut txn = self.open.db.begin_write()?;
         txn.set_durability(Durability::None)?;
+        for run in last_writes(self.view().buffered()).chunk_by(|a, b| a.space == b.space) {
+            // The totals already include these writes.
+            write_run(&txn, run, &mut Totals::default())?;
+        }
+        Ok(txn)
+    }
+
+    fn write(&mut self, writes: &[&Write], totals: &mut Totals) -> Result<(), redb::Error> {
+        let txn = self.transaction()?;
         for run in writes.chunk_by(|a, b| a.space == b.space) {
-            write_run(&txn, run, &mut standing.totals)?;
+            write_run(&txn, run, totals)?;
         }
-        if let Payload::Entry(entry) = payload {
-            standing.revision = standing.revision.max(entry.revision.0);
-        }
-        if let Payload::Membership(bytes) = payload {
-            put_membership(&txn, position, bytes)?;
-        }
-        put_standing(&txn, &standing)?;
-        txn.commit()?;
-        Ok(standing)
+        self.buffer.txn = Some(txn);
+        Ok(())
+    }
+
+    /// Commits the write buffer and publishes the result.
+    fn commit(&mut self, what: &str) -> Result<(), Fatal> {
+        let committed = self.transaction().and_then(|txn| {
+            if let Some((position, bytes)) = &self.buffer.membership {
+                put_membership(&txn, *position, bytes)?;
+            }
+            put_standing(&txn, &self.standing)?;
+            Ok(txn.commit()?)
+        });
+        committed.map_err(|e| self.fail(what, e))?;
+        self.publish(what)
     }
 
     fn publish(&mut self, what: &str) -> Result<(), Fatal> {
+        self.buffer = Buffer::default();
         match StateView::newest(&self.open, &self.cache, &self.registry) {
             Ok(view) => self.views.publish(view),
             Err(e) => return Err(self.fail(what, e)),
@@ -264,58 +316,10 @@ impl State {
         Ok(())
     }
 
-    /// Makes everything applied durable. `log` proves that the log is, up to there: after a
-    /// crash the log must reach at least as far as the state.
-    ///
-    /// # Errors
-    /// When the disk fails; the state is not to be used afterwards.
-    ///
-    /// # Panics
-    /// When the log was not flushed up to what was applied since the last checkpoint.
-    pub fn checkpoint(&mut self, log: Flushed) -> Result<Checkpointed, Fatal> {
-        self.usable()?;
-        let Some(applied) = self
-            .standing
-            .applied
-            .filter(|_| self.durable != self.standing.applied)
-        else {
-            return Ok(Checkpointed(self.durable));
-        };
-        assert!(
-            log.covers(applied) || is_broken(Break::CheckpointAheadOfLog),
-            "a checkpoint at {applied} with a log flushed up to {:?}",
-            log.position()
-        );
-        if let Err(e) = commit_durably(&self.open) {
-            return Err(self.fail("a checkpoint", e));
-        }
-        self.durable = Some(applied);
-        if self.checkpoints.is_multiple_of(MEASURED_EVERY) {
-            self.measured = self.measure();
-        }
-        self.checkpoints += 1;
-        Ok(Checkpointed(self.durable))
-    }
-
     /// Resizes the value cache, and the one that replaces it when a snapshot is installed.
     pub fn resize_value_cache(&mut self, bytes: u64) {
         self.value_cache_bytes = bytes;
         self.cache.resize(bytes);
-    }
-
-    /// Page counts of a small file.
-    fn measure(&self) -> Option<Measured> {
-        let file_bytes = self.disk.len(FILE).ok()??;
-        if file_bytes > MEASURED_FILE_BYTES {
-            return None;
-        }
-        let txn = self.open.db.begin_write().ok()?;
-        let stats = txn.stats().ok()?;
-        txn.abort().ok()?;
-        Some(Measured {
-            allocated: stats.allocated_pages() * stats.page_size() as u64,
-            fragmented: stats.fragmented_bytes(),
-        })
     }
 
     /// Sizes and counters.
@@ -343,6 +347,7 @@ impl State {
     /// Lets go of the present file and takes the one that has been renamed over it.
     pub(crate) fn replace_file(&mut self) -> Result<Checkpointed, Fatal> {
         self.open.seal();
+        self.buffer.txn = None;
         let opened = backend::open(&*self.disk, FILE, self.cache_bytes, &make_tables)
             .map_err(|e| Fatal::with(FILE, "opening an installed snapshot", e))?;
         self.open = Arc::new(opened.open);
@@ -364,26 +369,6 @@ impl State {
         self.open.seal();
         fatal
     }
-}
-
-/// The entry's last write of each key, sorted: what its patches come to, one after the other.
-fn merged(payload: &Payload) -> Vec<&Write> {
-    let Payload::Entry(entry) = payload else {
-        return Vec::new();
-    };
-    let mut writes: Vec<&Write> = entry.patches.iter().flat_map(|p| p.writes()).collect();
-    // Stable, so that of equal keys the last patch's write stays last.
-    writes.sort_by(|a, b| (a.space, &a.key).cmp(&(b.space, &b.key)));
-    let mut last: Vec<&Write> = Vec::with_capacity(writes.len());
-    for write in writes {
-        match last.last_mut() {
-            Some(before) if before.space == write.space && before.key == write.key => {
-                *before = write;
-            }
-            _ => last.push(write),
-        }
-    }
-    last
 }
 
 /// Writes of one space.

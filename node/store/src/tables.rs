@@ -6,6 +6,9 @@ use redb::TableDefinition;
 
 /// Format of `raft.redb` and of `state.redb`.
 pub(crate) const FORMAT: u64 = 3;
+/// The format of `raft.redb` while `raft.journal` may hold records that it lacks. Versions without
+/// a journal refuse it; a clean shutdown, or opening the log, restores [`FORMAT`].
+pub(crate) const JOURNALED_FORMAT: u64 = 100 + FORMAT;
 /// The first format; it and those since are carried over when a file is opened.
 pub(crate) const FIRST_FORMAT: u64 = 1;
 
@@ -35,6 +38,9 @@ pub(crate) mod own {
     pub(crate) const PURGED: &[u8] = b"purged";
     /// `raft.redb`: bytes of all records in the file, u64 big endian.
     pub(crate) const BYTES: &[u8] = b"bytes";
+    /// `raft.redb`: the epoch of the journal's valid frames, u64 big endian. Zero while the journal
+    /// is closed; absent in a log that has only been used by versions without one.
+    pub(crate) const JOURNAL: &[u8] = b"journal";
     /// `state.redb`: `view::Standing`, postcard.
     pub(crate) const STANDING: &[u8] = b"standing";
     /// `state.redb`: position and bytes of the configuration, postcard.

@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
 use bytes::Bytes;
 use flower_api::Revision;
-use flower_engine::{Direction, Space, View, ViewError};
+use flower_engine::{Direction, Patch, Space, View, ViewError, Write, view::Layers};
 use parking_lot::{Mutex, RwLock};
 use redb::{ReadOnlyTable, ReadableDatabase};
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::{
     backend::OpenFile,
-    record::LogPosition,
+    record::{LogPosition, Payload},
     tables::{self, OWN, own},
     value_cache::ValueCache,
 };
@@ -35,6 +35,15 @@ pub(crate) struct Standing {
     pub(crate) installed: Option<LogPosition>,
     /// Images received by the directory.
     pub(crate) images: u64,
+}
+
+impl Standing {
+    pub(crate) fn advance(&mut self, position: LogPosition, payload: &Payload) {
+        self.applied = Some(position);
+        if let Payload::Entry(entry) = payload {
+            self.revision = self.revision.max(entry.revision.0);
+        }
+    }
 }
 
 /// Sums over all records of the replicated spaces; equal on every replica at equal positions.
@@ -90,17 +99,23 @@ pub(crate) fn hash_record(space: Space, key: &[u8], value: &[u8]) -> u128 {
     hash.digest128()
 }
 
-/// A snapshot.
+/// A read-only state: a redb transaction, and the buffered writes applied after it.
 pub struct StateView {
-    // Before `generation`: the tables' transaction ends before the file is closed.
-    tables: Vec<Table>,
+    stored: Arc<Stored>,
+    buffered: Layers,
     standing: Standing,
     membership: Option<(LogPosition, Bytes)>,
     seq: u64,
     cache: Arc<ValueCache>,
-    _ticket: Ticket,
-    /// The file (after an image, perhaps an old one) stays open while it is seen.
-    _generation: Arc<OpenFile>,
+    ticket: Ticket,
+}
+
+/// The tables of one read transaction.
+struct Stored {
+    // Declared first, so that the transaction ends before the file closes.
+    tables: Vec<Table>,
+    /// Keeps the file open, even after a snapshot has replaced it.
+    _file: Arc<OpenFile>,
 }
 
 impl StateView {
@@ -132,14 +147,59 @@ impl StateView {
             .map(|space| txn.open_table(tables::of_space(*space)))
             .collect::<Result<_, _>>()?;
         Ok(Self {
-            tables,
+            stored: Arc::new(Stored {
+                tables,
+                _file: open.clone(),
+            }),
+            buffered: Layers::default(),
             seq: seq_of(standing.applied),
             standing,
             membership,
             cache: cache.clone(),
-            _ticket: registry.enter(),
-            _generation: open.clone(),
+            ticket: registry.enter(),
         })
+    }
+
+    /// Adjusts `totals` for writes on top of this view.
+    pub(crate) fn count(&self, writes: &[&Write], totals: &mut Totals) -> Result<(), ViewError> {
+        for Write { space, key, value } in writes {
+            if let Some(before) = self.uncached(*space, key)? {
+                totals.subtract(*space, key, &before);
+            }
+            if let Some(value) = value {
+                totals.add(*space, key, value);
+            }
+        }
+        Ok(())
+    }
+
+    /// The state after one more entry, whose sorted writes are not committed yet.
+    pub(crate) fn with_writes(
+        &self,
+        writes: &[&Write],
+        standing: &Standing,
+        membership: Option<(LogPosition, Bytes)>,
+    ) -> Self {
+        let mut buffered = self.buffered.clone();
+        buffered.push(Arc::new(Patch::from_sorted(
+            writes.iter().copied().cloned().collect(),
+        )));
+        Self {
+            stored: self.stored.clone(),
+            buffered,
+            standing: standing.clone(),
+            membership: membership.or_else(|| self.membership.clone()),
+            seq: seq_of(standing.applied),
+            cache: self.cache.clone(),
+            ticket: self.ticket.registry.enter(),
+        }
+    }
+
+    fn uncached(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        match self.buffered.get(space, key) {
+            Some(written) => Ok(written.cloned()),
+            None => self.stored.get(space, key),
+        }
     }
 
     /// Position of the last applied entry; absent for an empty state.
@@ -178,8 +238,8 @@ impl StateView {
     pub(crate) fn standing(&self) -> &Standing {
         &self.standing
     }
-    pub(crate) fn table(&self, space: Space) -> &Table {
-        &self.tables[space as usize]
+    pub(crate) fn buffered(&self) -> &[Arc<Patch>] {
+        self.buffered.patches()
     }
 
     /// The checksum made anew from all records; reads everything.
@@ -220,10 +280,7 @@ impl View for StateView {
         if cached && let Some(value) = self.cache.get(space, key, self.seq) {
             return Ok(Some(value));
         }
-        let found = self.table(space).get(key);
-        let value = found
-            .map_err(|e| unreadable(space, e))?
-            .map(|raw| Bytes::copy_from_slice(raw.value()));
+        let value = self.uncached(space, key)?;
         if cached && let Some(value) = &value {
             self.cache.put(space, key, value, self.seq);
         }
@@ -238,10 +295,30 @@ impl View for StateView {
         direction: Direction,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), ViewError> {
+        self.buffered
+            .scan_over(&*self.stored, space, from, to, direction, visit)
+    }
+}
+
+impl View for Stored {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        let found = self.tables[space as usize].get(key);
+        let found = found.map_err(|e| unreadable(space, e))?;
+        Ok(found.map(|raw| Bytes::copy_from_slice(raw.value())))
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        direction: Direction,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), ViewError> {
         if is_empty_range(from, to) {
             return Ok(());
         }
-        let range = self.table(space).range::<&[u8]>((from, to));
+        let range = self.tables[space as usize].range::<&[u8]>((from, to));
         let mut range = range.map_err(|e| unreadable(space, e))?;
         loop {
             let next = match direction {

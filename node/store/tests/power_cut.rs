@@ -185,7 +185,7 @@ impl<'a> Life<'a> {
             9..=13 => self.apply(),
             14 => self.append_junk(),
             15 => self.truncate_junk(),
-            16 => self.checkpoint(),
+            16 => self.checkpoint(true),
             17 | 18 => self.purge(),
             _ if self.chance.below(4) == 0 => self.install(),
             _ => self.vote(),
@@ -240,18 +240,26 @@ impl<'a> Life<'a> {
         Ok(())
     }
 
-    fn checkpoint(&mut self) -> Result<(), Fatal> {
+    fn checkpoint(&mut self, overlap: bool) -> Result<(), Fatal> {
         self.flush()?;
         let flushed = self.open.log.flush()?;
         self.doing = Doing::Checkpoint;
         self.applied.push(self.open.state.applied());
-        self.open.state.checkpoint(flushed)?;
-        self.applied = vec![self.open.state.applied()];
+        if let Some(checkpoint) = self.open.state.begin_checkpoint(flushed)? {
+            // Entries applied meanwhile are not flushed, and must not become durable.
+            if overlap {
+                self.append()?;
+                self.apply()?;
+                self.doing = Doing::Checkpoint;
+            }
+            self.open.state.finish_checkpoint(checkpoint.write())?;
+        }
+        self.applied = vec![self.open.state.durable()];
         Ok(())
     }
 
     fn purge(&mut self) -> Result<(), Fatal> {
-        self.checkpoint()?;
+        self.checkpoint(false)?;
         let Some(applied) = self.open.state.applied() else {
             return Ok(());
         };
@@ -356,6 +364,9 @@ fn campaign(truth: &Truth, seed: u64, lives: u64, cuts: &mut Cuts) {
     let mut open = open_dir_with(&disk, &settings);
     let mut steps = 0;
     for number in 0..lives {
+        if seed % 3 != 1 {
+            open.log.start_journal(&*disk, seed).unwrap();
+        }
         let mut life = Life::new(open, truth, seed * 1_000 + number);
         sim.fail_after(life.chance.below(120), Fault::PowerCut);
         let behind_apply = life.chance.below(8) == 0;

@@ -4,8 +4,7 @@ use std::{ops::Bound, sync::Arc};
 
 use bytes::{BufMut, Bytes};
 use flower_api::limits::FRAME_BYTES;
-use flower_engine::Space;
-use redb::Range;
+use flower_engine::{Direction, Space, View};
 use serde::Serialize;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -24,20 +23,14 @@ pub struct ImageReader {
     sent_bytes: u64,
 }
 
-type Rows = Range<'static, &'static [u8], &'static [u8]>;
-type Row = (Vec<u8>, Bytes);
-
 enum Stage {
     Header,
     Space {
         space: Space,
-        rows: Rows,
-        /// Read, but did not fit the frame before.
-        next: Option<Row>,
+        from: Bound<Vec<u8>>,
     },
     Piece {
         space: Space,
-        rows: Rows,
         key: Vec<u8>,
         rest: Bytes,
     },
@@ -79,36 +72,23 @@ impl ImageReader {
             match stage {
                 Stage::Done => return Ok(None),
                 Stage::Header => {
-                    self.stage = self.enter(0)?;
+                    self.stage = Self::enter(0);
                     return Ok(Some(self.header()));
                 }
                 Stage::Trailer => return Ok(Some(self.trailer())),
-                Stage::Space { space, rows, next } => {
-                    if let Some(frame) = self.run(space, rows, next)? {
+                Stage::Space { space, from } => {
+                    if let Some(frame) = self.run(space, from.as_ref().map(Vec::as_slice))? {
                         return Ok(Some(frame));
                     }
                 }
-                Stage::Piece {
-                    space,
-                    rows,
-                    key,
-                    rest,
-                } => return Ok(Some(self.piece(space, rows, key, rest))),
+                Stage::Piece { space, key, rest } => return Ok(Some(self.piece(space, key, rest))),
             }
         }
     }
 
-    fn enter(&self, number: u8) -> Result<Stage, Fatal> {
-        let Some(space) = Space::from_number(number) else {
-            return Ok(Stage::Trailer);
-        };
-        let all = (Bound::<&[u8]>::Unbounded, Bound::<&[u8]>::Unbounded);
-        let rows = self.view.table(space).range::<&[u8]>(all);
-        Ok(Stage::Space {
-            space,
-            rows: rows.map_err(|e| unreadable(space, e))?,
-            next: None,
-        })
+    fn enter(number: u8) -> Stage {
+        let from = Bound::Unbounded;
+        Space::from_number(number).map_or(Stage::Trailer, |space| Stage::Space { space, from })
     }
 
     fn header(&mut self) -> Bytes {
@@ -137,46 +117,38 @@ impl ImageReader {
     }
 
     /// One frame of rows of one space; absent when the space is exhausted.
-    fn run(
-        &mut self,
-        space: Space,
-        mut rows: Rows,
-        mut next: Option<Row>,
-    ) -> Result<Option<Bytes>, Fatal> {
+    fn run(&mut self, space: Space, from: Bound<&[u8]>) -> Result<Option<Bytes>, Fatal> {
         let mut body = vec![space as u8];
-        loop {
-            let row = match next.take() {
-                Some(row) => Some(row),
-                None => read_row(space, &mut rows)?,
-            };
-            let Some((key, value)) = row else {
-                self.stage = self.enter(space as u8 + 1)?;
-                break;
-            };
+        let mut next = Self::enter(space as u8 + 1);
+        let visit = &mut |key: &[u8], value: &[u8]| {
             let size = key.len() + value.len() + 2 * size_of::<u32>() + FRAME_ROOM;
-            if size as u64 > FRAME_BYTES && body.len() == 1 {
+            let fits = (body.len() + size) as u64 <= FRAME_BYTES;
+            if fits {
                 self.records += 1;
-                return Ok(Some(self.piece(space, rows, key, value)));
+                body.put_u32(key.len() as u32);
+                body.put_u32(value.len() as u32);
+                body.extend_from_slice(key);
+                body.extend_from_slice(value);
+            } else if body.len() == 1 {
+                self.records += 1;
+                let (key, rest) = (key.to_vec(), Bytes::copy_from_slice(value));
+                next = Stage::Piece { space, key, rest };
+            } else {
+                let from = Bound::Included(key.to_vec());
+                next = Stage::Space { space, from };
             }
-            if (body.len() + size) as u64 > FRAME_BYTES {
-                self.stage = Stage::Space {
-                    space,
-                    rows,
-                    next: Some((key, value)),
-                };
-                break;
-            }
-            self.records += 1;
-            body.put_u32(key.len() as u32);
-            body.put_u32(value.len() as u32);
-            body.extend_from_slice(&key);
-            body.extend_from_slice(&value);
-        }
+            fits
+        };
+        let scanned = self
+            .view
+            .scan(space, from, Bound::Unbounded, Direction::Forward, visit);
+        scanned.map_err(|e| unreadable(space, e))?;
+        self.stage = next;
         Ok((body.len() > 1).then(|| self.seal(RUN, &body)))
     }
 
     /// A part of a value that is larger than a frame: space, whether it is the last, key, bytes.
-    fn piece(&mut self, space: Space, rows: Rows, key: Vec<u8>, mut rest: Bytes) -> Bytes {
+    fn piece(&mut self, space: Space, key: Vec<u8>, mut rest: Bytes) -> Bytes {
         let room = FRAME_BYTES as usize - FRAME_ROOM - key.len();
         let part = rest.split_to(room.min(rest.len()));
         let mut body = vec![space as u8, u8::from(rest.is_empty())];
@@ -184,18 +156,10 @@ impl ImageReader {
         body.extend_from_slice(&key);
         body.extend_from_slice(&part);
         self.stage = if rest.is_empty() {
-            Stage::Space {
-                space,
-                rows,
-                next: None,
-            }
+            let from = Bound::Excluded(key);
+            Stage::Space { space, from }
         } else {
-            Stage::Piece {
-                space,
-                rows,
-                key,
-                rest,
-            }
+            Stage::Piece { space, key, rest }
         };
         self.seal(PIECE, &body)
     }
@@ -216,17 +180,6 @@ impl Iterator for ImageReader {
     type Item = Result<Bytes, Fatal>;
     fn next(&mut self) -> Option<Self::Item> {
         self.advance().transpose()
-    }
-}
-
-fn read_row(space: Space, rows: &mut Rows) -> Result<Option<Row>, Fatal> {
-    match rows.next() {
-        None => Ok(None),
-        Some(Err(e)) => Err(unreadable(space, e)),
-        Some(Ok((key, value))) => Ok(Some((
-            key.value().to_vec(),
-            Bytes::copy_from_slice(value.value()),
-        ))),
     }
 }
 

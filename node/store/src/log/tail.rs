@@ -5,9 +5,10 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use redb::{ReadableDatabase, ReadableTable};
 
-use super::{Bounds, FILE};
+use super::{Bounds, FILE, journal::Frame};
 use crate::{
     backend::OpenFile,
+    disk::FileName,
     error::OpenError,
     record::{LogPosition, LogRecord},
     tables::{LOG, OWN, own},
@@ -96,6 +97,43 @@ impl Tail {
         self.records.range(skip..)
     }
 
+    /// The unflushed records from `index` on, unless other changes need a commit anyway.
+    pub(super) fn appended_from(&self, index: u64) -> Option<Frame> {
+        if self.pending.truncated || self.pending.purged || self.pending.vote {
+            return None;
+        }
+        let from = self
+            .pending
+            .rewrite_from
+            .map_or(u64::MAX, |from| from.max(index));
+        let skip = self.records.partition_point(|r| r.position.index < from);
+        Some((
+            self.committed.clone(),
+            self.records.range(skip..).cloned().collect(),
+        ))
+    }
+
+    /// Appends the journal's records after a crash.
+    pub(super) fn replay(&mut self, frames: Vec<Frame>) -> Result<(), OpenError> {
+        for (committed, records) in frames {
+            for record in records {
+                if self
+                    .bounds
+                    .last
+                    .is_some_and(|last| last.index + 1 != record.position.index)
+                {
+                    return Err(OpenError::damaged(
+                        FileName::Journal,
+                        "it does not continue raft.redb",
+                    ));
+                }
+                self.push(record);
+            }
+            (self.committed, self.pending.committed) = (committed, true);
+        }
+        Ok(())
+    }
+
     /// Takes what is to be written, if anything is worth it.
     pub(super) fn take_work(&mut self) -> Work {
         let mut work = Work {
@@ -148,7 +186,8 @@ fn decode_position(bytes: &[u8]) -> Option<LogPosition> {
     })
 }
 
-pub(super) fn load(open: &OpenFile) -> Result<Tail, OpenError> {
+/// The tail of the stored log, and the journal's epoch.
+pub(super) fn load(open: &OpenFile) -> Result<(Tail, Option<u64>), OpenError> {
     let damaged = |what: &str| OpenError::damaged(FILE, format_args!("{what} is damaged"));
     let ends = read_ends(open).map_err(|e| OpenError::from_redb(FILE, e))?;
     let purged = match ends.purged {
@@ -166,17 +205,25 @@ pub(super) fn load(open: &OpenFile) -> Result<Tail, OpenError> {
         }
         None => purged,
     };
-    Ok(Tail {
+    let epoch = ends
+        .journal
+        .map(|raw| raw[..].try_into().map(u64::from_be_bytes));
+    let epoch = epoch
+        .transpose()
+        .map_err(|_| damaged("the journal epoch"))?;
+    let tail = Tail {
         bounds: Bounds { purged, last },
         begins: ends.first,
         vote: ends.vote,
         committed: ends.committed,
         disk_bytes,
         ..Tail::default()
-    })
+    };
+    Ok((tail, epoch))
 }
 
 struct Ends {
+    journal: Option<Bytes>,
     vote: Option<Bytes>,
     committed: Option<Bytes>,
     purged: Option<Bytes>,
@@ -193,6 +240,7 @@ fn read_ends(open: &OpenFile) -> Result<Ends, redb::Error> {
     };
     let log = txn.open_table(LOG)?;
     Ok(Ends {
+        journal: value(own::JOURNAL)?,
         vote: value(own::VOTE)?,
         committed: value(own::COMMITTED)?,
         purged: value(own::PURGED)?,

@@ -1,0 +1,75 @@
+//! Writes the log's pending changes to `raft.redb`.
+
+use std::ops::Bound;
+
+use redb::{Durability, WriteTransaction};
+
+use super::tail::{self, Work};
+use crate::{
+    backend::OpenFile,
+    sabotage::{Break, is_broken},
+    tables::{FORMAT, JOURNALED_FORMAT, LOG, OWN, own},
+};
+
+/// One durable commit of `work`. Returns the bytes of the records in the file afterwards.
+/// `epoch` is the journal's new epoch, if it changes.
+pub(super) fn write(open: &OpenFile, work: &Work, epoch: Option<u64>) -> Result<u64, redb::Error> {
+    let mut bytes = work.disk_bytes;
+    let mut txn = open.db.begin_write()?;
+    txn.set_durability(match is_broken(Break::NoFlush) {
+        false => Durability::Immediate,
+        true => Durability::None,
+    })?;
+    write_records(&txn, work, &mut bytes)?;
+    write_own(&txn, work, bytes)?;
+    if let Some(epoch) = epoch {
+        let format = if epoch == 0 { FORMAT } else { JOURNALED_FORMAT };
+        let mut own = txn.open_table(OWN)?;
+        own.insert(own::JOURNAL, &epoch.to_be_bytes()[..])?;
+        own.insert(own::FORMAT, &format.to_be_bytes()[..])?;
+    }
+    txn.commit()?;
+    Ok(bytes)
+}
+
+fn write_records(txn: &WriteTransaction, work: &Work, bytes: &mut u64) -> Result<(), redb::Error> {
+    let mut log = txn.open_table(LOG)?;
+    if let Some(purged) = work.bounds.purged.filter(|_| work.pending.purged) {
+        log.retain_in(..=purged.index, |_, raw| forget(bytes, raw))?;
+    }
+    if let Some(from) = work.pending.rewrite_from.filter(|_| work.pending.truncated) {
+        log.retain_in(from.., |_, raw| forget(bytes, raw))?;
+    }
+    let mut end = log.upper_bound_mut(Bound::<u64>::Unbounded)?;
+    for record in &work.records {
+        let raw = record.encode();
+        *bytes += raw.len() as u64;
+        end.insert_before(record.position.index, &raw[..])?;
+    }
+    end.close()?;
+    Ok(())
+}
+
+/// For `retain_in`: drops a record and its bytes from the sum.
+fn forget(bytes: &mut u64, raw: &[u8]) -> bool {
+    *bytes = bytes.saturating_sub(raw.len() as u64);
+    false
+}
+
+fn write_own(txn: &WriteTransaction, work: &Work, bytes: u64) -> Result<(), redb::Error> {
+    let mut own = txn.open_table(OWN)?;
+    own.insert(own::BYTES, &bytes.to_be_bytes()[..])?;
+    if let Some(purged) = work.bounds.purged.filter(|_| work.pending.purged) {
+        own.insert(own::PURGED, &tail::encode_position(purged)[..])?;
+    }
+    if let Some(vote) = work.vote.as_ref().filter(|_| work.pending.vote) {
+        own.insert(own::VOTE, &vote[..])?;
+    }
+    if work.pending.committed {
+        match &work.committed {
+            Some(committed) => own.insert(own::COMMITTED, &committed[..])?,
+            None => own.remove(own::COMMITTED)?,
+        };
+    }
+    Ok(())
+}

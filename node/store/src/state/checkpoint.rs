@@ -1,0 +1,113 @@
+//! Checkpoints. The slow part can run on another thread while entries are applied.
+
+use std::sync::Arc;
+
+use super::{Checkpointed, FILE, Measured, State, commit_durably};
+use crate::{
+    backend::OpenFile,
+    error::Fatal,
+    log::Flushed,
+    record::LogPosition,
+    sabotage::{Break, is_broken},
+};
+
+/// Files up to this size are measured at some checkpoints, which walks all their pages.
+const MEASURED_FILE_BYTES: u64 = 32 << 20;
+const MEASURED_EVERY: u64 = 16;
+
+/// A checkpoint that has begun. While it exists, applied entries stay in memory, so that nothing
+/// newer than the flushed log becomes durable. The caller must bound them, and install no snapshot.
+pub struct Checkpoint {
+    open: Arc<OpenFile>,
+    position: LogPosition,
+    measure: bool,
+    _in_progress: Arc<()>,
+}
+
+/// The argument of [`State::finish_checkpoint`].
+pub struct CheckpointResult(Checkpoint, Result<Option<Measured>, redb::Error>);
+
+impl Checkpoint {
+    /// Writes and syncs the file.
+    #[must_use]
+    pub fn write(self) -> CheckpointResult {
+        let written = commit_durably(&self.open);
+        let measured = written.map(|()| self.measure.then(|| self.page_counts()).flatten());
+        CheckpointResult(self, measured)
+    }
+
+    fn page_counts(&self) -> Option<Measured> {
+        let txn = self.open.db.begin_write().ok()?;
+        let stats = txn.stats().ok()?;
+        txn.abort().ok()?;
+        Some(Measured {
+            allocated: stats.allocated_pages() * stats.page_size() as u64,
+            fragmented: stats.fragmented_bytes(),
+        })
+    }
+}
+
+impl State {
+    /// Makes everything applied durable. `log` proves that the log is durable that far.
+    ///
+    /// # Errors
+    /// If the disk fails; the state is unusable afterwards.
+    ///
+    /// # Panics
+    /// If the log is not flushed up to the applied position, or another checkpoint is running.
+    pub fn checkpoint(&mut self, log: Flushed) -> Result<Checkpointed, Fatal> {
+        match self.begin_checkpoint(log)? {
+            Some(checkpoint) => self.finish_checkpoint(checkpoint.write()),
+            None => Ok(self.checkpointed()),
+        }
+    }
+
+    /// The first step of [`State::checkpoint`]; `None` if everything is durable already.
+    ///
+    /// # Errors
+    /// As [`State::checkpoint`].
+    ///
+    /// # Panics
+    /// As [`State::checkpoint`].
+    pub fn begin_checkpoint(&mut self, log: Flushed) -> Result<Option<Checkpoint>, Fatal> {
+        self.usable()?;
+        assert!(!self.is_checkpointing(), "two checkpoints at once");
+        let Some(position) = self.applied().filter(|at| Some(*at) != self.durable) else {
+            return Ok(None);
+        };
+        assert!(
+            log.covers(position) || is_broken(Break::CheckpointAheadOfLog),
+            "a checkpoint at {position} with a log flushed up to {:?}",
+            log.position()
+        );
+        if self.buffer.entries > 0 {
+            self.commit("a checkpoint")?;
+        }
+        let small = || matches!(self.disk.len(FILE), Ok(Some(..=MEASURED_FILE_BYTES)));
+        Ok(Some(Checkpoint {
+            open: self.open.clone(),
+            position,
+            measure: self.checkpoints.is_multiple_of(MEASURED_EVERY) && small(),
+            _in_progress: self.checkpointing.clone(),
+        }))
+    }
+
+    /// The last step of [`State::checkpoint`].
+    ///
+    /// # Errors
+    /// As [`State::checkpoint`].
+    pub fn finish_checkpoint(&mut self, result: CheckpointResult) -> Result<Checkpointed, Fatal> {
+        let CheckpointResult(checkpoint, measured) = result;
+        let measured = measured.map_err(|e| self.fail("a checkpoint", e))?;
+        self.durable = Some(checkpoint.position);
+        if self.checkpoints.is_multiple_of(MEASURED_EVERY) {
+            self.measured = measured;
+        }
+        self.checkpoints += 1;
+        Ok(self.checkpointed())
+    }
+
+    pub(super) fn is_checkpointing(&self) -> bool {
+        Arc::strong_count(&self.checkpointing) > 1
+    }
+}
