@@ -89,7 +89,7 @@ impl Policy {
 pub(crate) async fn follow(service: &Service, host: &Host, policy: Policy) {
     let mut rejected = None;
     loop {
-        service.env.sleep(POLL_EVERY).await;
+        service.env.tick(POLL_EVERY).await;
         // Without a readable cgroup, keep the plan rather than assume the host's memory.
         let measured = || Some(memory_limit(host, Some(&Cgroup::find(host)?))?.0);
         let running = service.sizing.lock().plan;

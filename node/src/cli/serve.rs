@@ -139,15 +139,11 @@ pub(crate) fn abort_on_panic() {
     }));
 }
 
-/// The runtime for network I/O. It gets half of the CPUs: JavaScript and storage have threads of
-/// their own, and surplus threads mostly wake each other.
+/// The runtime of a node.
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, String> {
-    let mut builder = tokio::runtime::Builder::new_multi_thread();
-    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
-        let cpus = std::thread::available_parallelism().map_or(1, usize::from);
-        builder.worker_threads(cpus.div_ceil(2));
-    }
-    let runtime = builder.enable_all().build();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .enable_all()
+        .build();
     runtime.map_err(|e| format!("cannot start the async runtime: {e}"))
 }
 

@@ -32,6 +32,7 @@ pub(crate) struct Failover {
     raft: Raft,
     links: Arc<Links>,
     lease: Duration,
+    last_heard: Mutex<Option<Mono>>,
     /// The vote whose lease was released, and the last message from its leader since then.
     released: Mutex<Option<(WireVote, Option<Mono>)>>,
 }
@@ -42,16 +43,24 @@ impl Failover {
             raft: raft.clone(),
             links: links.clone(),
             lease,
+            last_heard: Mutex::default(),
             released: Mutex::default(),
         })
     }
 
-    /// Records a message from a leader.
+    /// When this node last accepted a message from a leader.
+    pub(crate) fn last_heard(&self) -> Option<Mono> {
+        *self.last_heard.lock()
+    }
+
+    /// Records an accepted message from a leader.
     pub(crate) fn heard(&self, vote: WireVote) {
+        let now = self.links.env().clock.mono();
+        *self.last_heard.lock() = Some(now);
         if let Some((released, heard)) = &mut *self.released.lock()
             && *released == vote
         {
-            *heard = Some(self.links.env().clock.mono());
+            *heard = Some(now);
         }
     }
 

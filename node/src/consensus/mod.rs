@@ -13,6 +13,7 @@ mod report;
 mod settings;
 mod snapshot;
 pub(crate) mod storage;
+mod ticks;
 mod transport;
 mod types;
 
@@ -41,6 +42,7 @@ pub use settings::{ConsensusSettings, Timing};
 pub use storage::space::Hold;
 pub use storage::state::AppliedAt;
 pub use transport::handshake::{FixedSecrets, PeerSecrets};
+pub(crate) use transport::relay::{Relay, RelayHandler, Relayed};
 
 use crate::env::{Env, Fatal, Mono};
 use fence::Fences;
@@ -119,6 +121,7 @@ impl Consensus {
             .local_addr()
             .map_err(|e| Fatal::new(format!("cannot read the peer port's address: {e}")))?;
         let log = FlushedLog::new(env, me.member, log);
+        log.start_journal(false);
         let state = StateStore::new(env, state, log.clone(), settings.recent_bytes)
             .await
             .map_err(|e| Fatal::new(format!("cannot load the state: {e}")))?;
@@ -147,7 +150,7 @@ impl Consensus {
             receiving: Arc::default(),
             complaints: Arc::default(),
         };
-        env.tasks.spawn("peer port", server.run(listener));
+        server.start(listener, settings.timing);
         let watched = leadership::watch(env, &raft, &state, &me);
         storage::upkeep::start(env, &raft, &state, &log, &outgoing, &space, &settings);
         let opened = Self(Arc::new(Inner {
@@ -387,6 +390,16 @@ impl Consensus {
         self.0.links.contacts().changes()
     }
 
+    /// A client for relaying requests to other members.
+    pub(crate) fn relay(&self) -> Relay {
+        Relay::new(&self.0.links)
+    }
+
+    /// Serves relayed requests for as long as `handler` lives.
+    pub(crate) fn serve_relays(&self, handler: &Arc<RelayHandler>) {
+        *self.0.links.relay_handler.lock() = Arc::downgrade(handler);
+    }
+
     /// This node's identity.
     pub fn me(&self) -> &Arc<Me> {
         &self.0.me
@@ -420,7 +433,10 @@ impl Consensus {
         }
         match self.0.env.tasks.failure() {
             Some(fatal) => Err(fatal),
-            None => self.checkpoint().await.map(drop),
+            None => {
+                self.0.log.close_journal().await?;
+                self.checkpoint().await.map(drop)
+            }
         }
     }
 

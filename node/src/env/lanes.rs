@@ -7,9 +7,9 @@ use std::{any::Any, fmt};
 pub enum LaneId {
     /// The one writer of log and vote.
     Log,
-    /// The one writer of the state: apply, checkpoint, install.
+    /// The one writer of the state: applies entries and installs snapshots.
     State,
-    /// Reads and writes images.
+    /// Bulk disk work: snapshot transfers and checkpoints.
     Image,
     /// Small files and other brief disk work that must not wait behind the writers.
     Files,

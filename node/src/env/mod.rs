@@ -80,6 +80,13 @@ impl Env {
         self.clock.sleep_until(self.clock.mono() + duration)
     }
 
+    /// Waits for the next multiple of `period`, so that periodic tasks share their wake-ups.
+    pub fn tick(&self, period: Duration) -> Fut<'static, ()> {
+        let (now, period) = (self.clock.mono().ms(), (period.as_millis() as u64).max(1));
+        let next = (now + 1).next_multiple_of(period);
+        self.clock.sleep_until(Mono(Duration::from_millis(next)))
+    }
+
     /// What `future` yields, or `None` when the clock reaches `deadline` first.
     pub async fn until<F: Future>(&self, deadline: Mono, future: F) -> Option<F::Output> {
         until(&*self.clock, deadline, future).await

@@ -189,6 +189,7 @@ impl Service {
         let answer_bytes = settings.limits.result_bytes + limits::MIB;
         let forwarder = Forwarder::new(env, answer_bytes as usize);
         let router = Router::new(env, consensus, writer, forwarder);
+        crate::partition::write::relay::serve(env, consensus, &router, settings.unread_bytes);
         let service = Self {
             env: env.clone(),
             consensus: consensus.clone(),

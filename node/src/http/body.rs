@@ -1,10 +1,11 @@
 //! Bodies: read whole, within their limit and the request's time.
 
-use std::sync::Arc;
+use std::{sync::Arc, task::Poll};
 
 use axum::body::Body;
 use bytes::{Bytes, BytesMut};
 use flower_api::wire::{Problem, code};
+use futures::FutureExt;
 use http_body::Body as _;
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::de::DeserializeOwned;
@@ -83,6 +84,9 @@ impl Budget {
             ));
         };
         let bytes = read(env, body, bound, deadline).await?;
+        // A body of unknown length reserved the maximum; return what it does not need.
+        let used = bytes.len().div_ceil(1024).max(1);
+        let permit = permit.map(|mut all| all.split(used).unwrap_or(all));
         Ok((bytes, permit.map(Share::from).unwrap_or_default()))
     }
 }
@@ -113,7 +117,21 @@ pub(super) async fn read(
         }
         Ok::<_, axum::BoxError>(bytes.freeze())
     };
-    match env.until(deadline, whole).await {
+    // hyper delivers even a buffered body only after the first poll. Yielding once saves a timer.
+    let mut yielded = false;
+    let late = std::future::poll_fn(|cx| match std::mem::replace(&mut yielded, true) {
+        true => Poll::Ready(()),
+        false => {
+            cx.waker().wake_by_ref();
+            Poll::Pending
+        }
+    });
+    let read = tokio::select! {
+        biased;
+        read = whole => Some(read),
+        () = late.then(|()| env.clock.sleep_until(deadline)) => None,
+    };
+    match read {
         Some(Ok(bytes)) => Ok(bytes),
         Some(Err(error)) if error.is::<LengthLimitError>() => {
             Err(too_large(bound.what, bound.bytes, bound.setting))
@@ -159,4 +177,27 @@ pub(super) fn arguments(body: &[u8]) -> Result<String, Box<Problem>> {
 /// `malformed`, with the field that is wrong.
 pub(super) fn json<T: DeserializeOwned>(body: &[u8]) -> Result<T, Box<Problem>> {
     serde_json::from_slice(body).map_err(|e| malformed(format!("invalid request body: {e}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_body_without_a_length_holds_only_the_memory_that_it_uses() {
+        let dir = tempfile::tempdir().unwrap();
+        let env = Env::real(Arc::new(flower_store::RealDisk::open(dir.path()).unwrap())).unwrap();
+        let bound = Bound {
+            what: "",
+            bytes: 1 << 20,
+            setting: "",
+        };
+        let body = Body::from_stream(futures::stream::iter([std::io::Result::Ok("{}")]));
+        let budget = Budget::new(bound.bytes);
+        let _held = budget
+            .read(&env, body, bound, Mono(std::time::Duration::MAX))
+            .await
+            .unwrap();
+        assert_eq!(budget.large.available_permits(), LARGE_KIB as usize - 1);
+    }
 }

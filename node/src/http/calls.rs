@@ -18,27 +18,29 @@ use flower_api::{
     PartitionId, Revision,
     wire::{Outcome, Problem, code, header},
 };
+use futures::FutureExt;
 use http::{
-    HeaderMap, HeaderValue, StatusCode, Version,
+    HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version,
     header::{self as standard, CONNECTION},
     request::Parts,
 };
-use tracing::Instrument;
+use tower::ServiceExt;
+use tracing::{Instrument, Span};
 
 use super::{
     Front,
     auth::Api,
     body::Bound,
-    cors, mutation,
+    cors, mutation, names,
     problem::{malformed, method_not_allowed, not_found, only, respond},
     query, watch,
 };
 use crate::{
-    env::Mono,
+    env::{Fut, Mono},
     group::service::Service,
     metrics::{CallKind, CallOutcome},
     net::{dial, share::Share},
-    partition::write::route::{DEADLINE_MS, Origin},
+    partition::write::route::Origin,
 };
 
 /// Longest name of a function.
@@ -64,14 +66,44 @@ pub(super) fn router(front: Front) -> Router {
 /// that has not read a body which is too large: what is left of it ends the connection. HTTP/2 has
 /// GOAWAY for this, and ends streams.
 async fn last_answer(State(front): State<Front>, request: Request, next: Next) -> Response {
-    let old = request.version() < Version::HTTP_2;
-    let mut response = next.run(request).await;
+    close_if_last(&front, request.version(), next.run(request).await)
+}
+
+fn close_if_last(front: &Front, version: Version, mut response: Response) -> Response {
+    let old = version < Version::HTTP_2;
     let unread = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
     if old && (unread || front.0.leaving.load(Ordering::Relaxed)) {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
     }
     response
+}
+
+/// Routes a request. On a port without middleware, given as `plain`, queries and mutations go
+/// straight to their handlers: the router costs as much as a cache hit.
+pub(super) fn dispatch(
+    plain: Option<&Front>,
+    router: &Router,
+    request: Request,
+) -> Fut<'static, Response> {
+    let route = request
+        .uri()
+        .path()
+        .strip_prefix("/v1/p/_/")
+        .and_then(|rest| rest.split_once('/'));
+    let route = route.filter(|(_, name)| !name.is_empty() && !name.contains('/'));
+    let version = request.version();
+    match (plain.cloned(), route, request.method()) {
+        (Some(front), Some(("q", _)), &Method::GET | &Method::POST) => Box::pin(async move {
+            let response = query::query(State(front.clone()), request).await;
+            close_if_last(&front, version, response)
+        }),
+        (Some(front), Some(("m", _)), &Method::POST) => Box::pin(async move {
+            let response = mutation::mutation(State(front.clone()), request).await;
+            close_if_last(&front, version, response)
+        }),
+        _ => Box::pin(router.clone().oneshot(request).map(|Ok(response)| response)),
+    }
 }
 
 fn routes(front: Front) -> Router {
@@ -130,10 +162,11 @@ impl Call {
 
     pub(super) fn function(&self) -> Result<String, Box<Problem>> {
         let name = self.last_segment()?;
-        function_name(&name).map(str::to_owned)
+        function_name(&name)?;
+        Ok(name)
     }
 
-    pub(super) fn header(&self, name: &str) -> Result<Option<&str>, Box<Problem>> {
+    pub(super) fn header(&self, name: &HeaderName) -> Result<Option<&str>, Box<Problem>> {
         only(&self.parts.headers, name)?
             .map(|value| {
                 value
@@ -157,7 +190,7 @@ impl Call {
         Origin {
             request_id: self.id.clone(),
             authorization: self.parts.headers.get(standard::AUTHORIZATION).cloned(),
-            forwarded: self.parts.headers.contains_key(header::FORWARDED_BY),
+            forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
             deadline: self.deadline,
         }
     }
@@ -207,31 +240,36 @@ pub(super) async fn serve(
     let (parts, body) = request.into_parts();
     let id = front.request_id(&parts);
     let begun = front.0.env.clock.mono();
-    // A span of the highest level: whatever lines a filter leaves have their request id.
-    let span = tracing::error_span!("call", request_id = %id, path = parts.uri.path());
-    let answer = async {
-        let answer = match prepare(&front, parts, &id) {
-            Ok(call) => run.run(call, body).await,
-            Err(problem) => Err(problem),
-        };
-        if let Err(problem) = &answer
-            && problem.status >= 500
-        {
-            tracing::warn!(
-                code = problem.code,
-                status = problem.status,
-                detail = problem.detail
-            );
-        }
-        answer
+    let uri = parts.uri.clone();
+    // A query opens its span only on a cache miss.
+    let scope = match kind {
+        Some(CallKind::Query) => Span::none(),
+        _ => span(&id, &uri),
+    };
+    let answer = match prepare(&front, parts, &id) {
+        Ok(call) => run.run(call, body).instrument(scope).await,
+        Err(problem) => Err(problem),
+    };
+    if let Err(problem) = &answer
+        && problem.status >= 500
+    {
+        let _scope = span(&id, &uri).entered();
+        tracing::warn!(
+            code = problem.code,
+            status = problem.status,
+            detail = problem.detail
+        );
     }
-    .instrument(span)
-    .await;
     let took = (front.0.env.clock.mono() - begun).as_secs_f64();
     if let Some(kind) = kind {
         front.0.metrics.call(kind, outcome(&answer), took);
     }
     answer.unwrap_or_else(|problem| respond(*problem, &id))
+}
+
+/// The span that adds a request id to log lines. It has the highest level, so no filter drops it.
+pub(super) fn span(id: &str, uri: &http::Uri) -> Span {
+    tracing::error_span!("call", request_id = id, path = uri.path())
 }
 
 /// A handler whose future can cross threads.
@@ -262,7 +300,7 @@ fn prepare(front: &Front, parts: Parts, id: &str) -> Result<Call, Box<Problem>> 
         )));
     }
     let mut deadline = front.deadline();
-    let left = parts.headers.get(DEADLINE_MS);
+    let left = parts.headers.get(names::DEADLINE_MS);
     if let Some(left) = left
         .and_then(|v| v.to_str().ok())
         .and_then(|v| v.parse().ok())
@@ -284,7 +322,7 @@ fn outcome(answer: &Answer) -> CallOutcome {
         Ok(response)
             if response
                 .headers()
-                .get(header::REPLAYED)
+                .get(names::REPLAYED)
                 .is_some_and(|v| v == "true") =>
         {
             CallOutcome::Replayed
@@ -311,6 +349,7 @@ fn told(problem: &Problem) -> CallOutcome {
 pub(super) fn json(status: StatusCode, body: impl Into<Body>) -> Response {
     let mut response = Response::new(body.into());
     *response.status_mut() = status;
+    *response.headers_mut() = HeaderMap::with_capacity(12);
     let kind = HeaderValue::from_static("application/json");
     response.headers_mut().insert(standard::CONTENT_TYPE, kind);
     response

@@ -17,7 +17,7 @@ use std::{
 use hyper::rt::{Sleep, Timer};
 use parking_lot::Mutex;
 
-use crate::env::{Env, Fut};
+use crate::env::{Env, Fut, Mono};
 
 /// Time allowed for a request head, and for the first bytes of a connection.
 pub(super) const HEADER_LIMIT: Duration = Duration::from_secs(10);
@@ -33,6 +33,8 @@ struct Shared {
     reused: AtomicBool,
     /// Whether bytes have arrived since the current wait began.
     received: AtomicBool,
+    /// A timer and its expiry. Successive waits share it until it fires or is too late for one.
+    timer: Mutex<Option<(Mono, Fut<'static, ()>)>>,
 }
 
 impl HeadTimer {
@@ -42,6 +44,7 @@ impl HeadTimer {
             idle_timeout,
             reused: AtomicBool::new(false),
             received: AtomicBool::new(false),
+            timer: Mutex::default(),
         }))
     }
 
@@ -59,11 +62,11 @@ impl HeadTimer {
         } else {
             HEADER_LIMIT
         };
-        let sleep = Mutex::new(shared.env.sleep(limit));
+        let deadline = shared.env.clock.mono() + limit;
         Box::pin(Wait {
             shared,
             idle,
-            sleep,
+            deadline,
         })
     }
 }
@@ -81,8 +84,7 @@ impl Timer for HeadTimer {
 struct Wait {
     shared: Arc<Shared>,
     idle: bool,
-    /// Never locked: the mutex only provides the `Sync` that hyper requires.
-    sleep: Mutex<Fut<'static, ()>>,
+    deadline: Mono,
 }
 
 impl Future for Wait {
@@ -91,9 +93,18 @@ impl Future for Wait {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         if self.idle && self.shared.received.load(Relaxed) {
             self.idle = false;
-            self.sleep = Mutex::new(self.shared.env.sleep(HEADER_LIMIT));
+            self.deadline = self.shared.env.clock.mono() + HEADER_LIMIT;
         }
-        self.sleep.get_mut().as_mut().poll(cx)
+        let (clock, deadline) = (&self.shared.env.clock, self.deadline);
+        let mut timer = self.shared.timer.lock();
+        timer.take_if(|(at, _)| *at > deadline);
+        loop {
+            let (_, sleep) = timer.get_or_insert_with(|| (deadline, clock.sleep_until(deadline)));
+            std::task::ready!(sleep.as_mut().poll(cx));
+            if timer.take().is_some_and(|(at, _)| at == deadline) {
+                return Poll::Ready(());
+            }
+        }
     }
 }
 

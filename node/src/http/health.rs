@@ -111,7 +111,7 @@ impl Front {
         let mut lag = Lag::default();
         loop {
             tokio::select! {
-                () = inner.env.sleep(EVERY) => {}
+                () = inner.env.tick(EVERY) => {}
                 () = inner.env.tasks.stopping() => return Ok(()),
             }
             self.judge_now(&mut lag);

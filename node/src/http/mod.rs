@@ -16,6 +16,7 @@ mod guests;
 mod head_timer;
 mod health;
 mod mutation;
+mod names;
 mod pages;
 mod problem;
 mod query;
@@ -33,11 +34,8 @@ use std::{
 };
 
 use arc_swap::{ArcSwap, ArcSwapOption};
-use axum::{Router, middleware};
-use flower_api::{
-    report::Identity,
-    wire::{Problem, header},
-};
+use axum::Router;
+use flower_api::{report::Identity, wire::Problem};
 use http::{HeaderMap, request::Parts};
 use rand::{RngCore, rngs::StdRng};
 
@@ -135,25 +133,27 @@ impl Front {
                 "cannot get the local address of listener {at}: {e}"
             ))
         })?;
-        let router = match self.0.tokens.are_off() {
-            true => self.gated(router, api, bound),
-            false => router,
-        };
-        self.0.doors.serve(&self.0.env, api, listener, router);
+        let handler = self.handler(router, api, bound);
+        self.0.doors.serve(&self.0.env, api, listener, handler);
         Ok(bound)
     }
 
-    /// Without tokens, who may call is told by what browsers say of their pages.
-    fn gated(&self, router: Router, api: Api, bound: SocketAddr) -> Router {
-        let gate = pages::Gate {
+    fn handler(&self, router: Router, api: Api, bound: SocketAddr) -> server::Handler {
+        // Without tokens, the Host and Origin headers keep foreign web pages out.
+        let gate = self.0.tokens.are_off().then(|| pages::Gate {
             api,
             origins: self.0.settings.cors.clone(),
             loopback: bound.ip().to_canonical().is_loopback(),
-        };
+        });
+        let plain = api == Api::Client && self.0.settings.cors.is_none();
         let front = self.clone();
-        router.layer(middleware::from_fn(move |request, next| {
-            pages::keep_out(gate.clone(), front.clone(), request, next)
-        }))
+        Arc::new(move |request| {
+            if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.judge(&request)) {
+                let id = front.request_id(&request.into_parts().0);
+                return Box::pin(std::future::ready(problem::respond(*problem, &id)));
+            }
+            calls::dispatch(plain.then_some(&front), &router, request)
+        })
     }
 
     /// The data is open: serve.
@@ -225,7 +225,7 @@ impl Front {
     }
 
     fn authenticate(&self, api: Api, headers: &HeaderMap) -> Result<Subject, Box<Problem>> {
-        let given = problem::only(headers, http::header::AUTHORIZATION.as_str())?;
+        let given = problem::only(headers, &http::header::AUTHORIZATION)?;
         let given = given.map(http::HeaderValue::as_bytes);
         self.0.tokens.authenticate(api, given).map_err(|why| {
             Box::new(Problem::new(
@@ -239,7 +239,7 @@ impl Front {
 
     /// The request's own id when it is a good one, else a new one.
     fn request_id(&self, parts: &Parts) -> String {
-        let given = parts.headers.get(header::REQUEST_ID);
+        let given = parts.headers.get(names::REQUEST_ID);
         let good = given.and_then(|id| id.to_str().ok()).filter(|id| {
             let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
             (1..=64).contains(&id.len()) && id.bytes().all(plain)

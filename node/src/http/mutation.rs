@@ -22,33 +22,34 @@ use serde_json::value::RawValue;
 use super::{
     Front, args,
     calls::{Answer, Call, json, passed_on, serve},
+    names,
     problem::{malformed, respond, set},
 };
 use crate::{
     group::service::Found,
     metrics::CallKind,
     net::dial,
-    partition::write::route::{KEY_MINTED, Routed, another_answer},
+    partition::write::route::{Routed, another_answer},
 };
 
 pub(super) async fn mutation(State(front): State<Front>, mut request: Request) -> Response {
     let headers = request.headers_mut();
-    if !headers.contains_key(header::IDEMPOTENCY_KEY) {
-        set(headers, header::IDEMPOTENCY_KEY, front.mint_id());
-        set(headers, KEY_MINTED, true);
+    if !headers.contains_key(names::IDEMPOTENCY_KEY) {
+        set(headers, names::IDEMPOTENCY_KEY, front.mint_id());
+        set(headers, names::KEY_MINTED, true);
     }
-    let key = headers.get(header::IDEMPOTENCY_KEY).cloned();
+    let key = headers.get(names::IDEMPOTENCY_KEY).cloned();
     let mut response = serve(front, Some(CallKind::Mutation), request, run_mutation).await;
     // Whatever came of it, a retry needs the key.
     if let Some(key) = key {
-        response.headers_mut().insert(header::IDEMPOTENCY_KEY, key);
+        response.headers_mut().insert(names::IDEMPOTENCY_KEY, key);
     }
     response
 }
 
 async fn run_mutation(call: Call, body: Body) -> Answer {
     let name = call.function()?;
-    let key = call.header(header::IDEMPOTENCY_KEY)?.unwrap_or_default();
+    let key = call.header(&names::IDEMPOTENCY_KEY)?.unwrap_or_default();
     let key: IdempotencyKey = key.parse()?;
     let (args, share) = args::read(&call, body).await?;
     let fingerprint = Fingerprint::of(&name, &args)
@@ -58,7 +59,7 @@ async fn run_mutation(call: Call, body: Body) -> Answer {
         partition: PartitionId::ROOT.to_owned(),
         subject: call.subject.to_owned(),
     };
-    let minted = call.parts.headers.contains_key(KEY_MINTED);
+    let minted = call.parts.headers.contains_key(names::KEY_MINTED);
     if service.router.leads()
         && let Some(full) = service.storage_full()
     {
@@ -119,12 +120,12 @@ fn mutated(reply: Reply, id: &str) -> Answer {
         }
     };
     let headers = response.headers_mut();
-    set(headers, header::REQUEST_ID, id);
-    set(headers, header::REVISION, receipt.revision);
-    set(headers, header::REPLAYED, replayed);
-    set(headers, header::RECEIPT_EXPIRES, rfc3339(receipt.until_ms));
+    set(headers, names::REQUEST_ID, id);
+    set(headers, names::REVISION, receipt.revision);
+    set(headers, names::REPLAYED, replayed);
+    set(headers, names::RECEIPT_EXPIRES, rfc3339(receipt.until_ms));
     if let Some(deployment) = deployment {
-        set(headers, header::DEPLOYMENT, deployment);
+        set(headers, names::DEPLOYMENT, deployment);
     }
     Ok(response)
 }
@@ -169,7 +170,7 @@ async fn run_receipt(call: Call, _: Body) -> Answer {
                     )));
                 }
             };
-            set(response.headers_mut(), header::REQUEST_ID, &call.id);
+            set(response.headers_mut(), names::REQUEST_ID, &call.id);
             Ok(response)
         }
     }
@@ -220,8 +221,8 @@ fn stored(key: &IdempotencyKey, receipt: &Receipt) -> Answer {
     let told = serde_json::to_string(&told).map_err(unreadable)?;
     let mut response = json(StatusCode::OK, told);
     let headers = response.headers_mut();
-    set(headers, header::REVISION, receipt.revision);
-    set(headers, header::RECEIPT_EXPIRES, rfc3339(receipt.until_ms));
+    set(headers, names::REVISION, receipt.revision);
+    set(headers, names::RECEIPT_EXPIRES, rfc3339(receipt.until_ms));
     Ok(response)
 }
 

@@ -4,11 +4,10 @@
 
 use std::net::IpAddr;
 
-use axum::{extract::Request, middleware::Next, response::Response};
 use flower_api::wire::{Problem, code};
 use http::{header, uri::Authority};
 
-use super::{Front, auth::Api, problem::respond};
+use super::auth::Api;
 use crate::config::CorsOrigins;
 
 /// What a port without tokens answers.
@@ -21,36 +20,28 @@ pub(super) struct Gate {
     pub(super) loopback: bool,
 }
 
-/// Answers programs and the pages that may call, and refuses the others.
-pub(super) async fn keep_out(gate: Gate, front: Front, request: Request, next: Next) -> Response {
-    match gate.judge(&request) {
-        Ok(()) => next.run(request).await,
-        Err(problem) => {
-            let (parts, _) = request.into_parts();
-            respond(*problem, &front.request_id(&parts))
-        }
-    }
-}
-
 impl Gate {
-    fn judge<B>(&self, request: &http::Request<B>) -> Result<(), Box<Problem>> {
+    pub(super) fn judge<B>(&self, request: &http::Request<B>) -> Result<(), Box<Problem>> {
         let headers = request.headers();
         let named = headers.get(header::HOST);
-        let named = named.map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
+        let named = named.map(|name| String::from_utf8_lossy(name.as_bytes()));
         // HTTP/2 has the name in the address.
-        let name = request.uri().authority().map(ToString::to_string).or(named);
+        let name = request
+            .uri()
+            .authority()
+            .map(|name| name.as_str().into())
+            .or(named);
         if let Some(name) = &name
             && self.loopback
             && !is_loopback(name)
         {
             return Err(another_name(name));
         }
-        let own = name.filter(|name| is_loopback(name));
-        let own = own.map(|name| format!("http://{name}"));
+        let is_own = |host: &str| name.as_deref() == Some(host) && is_loopback(host);
         for origin in headers.get_all(header::ORIGIN) {
             let origin = String::from_utf8_lossy(origin.as_bytes());
             let listed = self.api == Api::Client && self.origins.allows(&origin);
-            if !listed && own.as_deref() != Some(&*origin) {
+            if !listed && !origin.strip_prefix("http://").is_some_and(is_own) {
                 return Err(self.another_page(&origin));
             }
         }

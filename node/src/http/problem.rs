@@ -4,6 +4,7 @@ use std::fmt::Display;
 
 use axum::{body::Body, response::Response};
 use flower_api::wire::{Problem, code, header};
+use http::header::{AsHeaderName, IntoHeaderName};
 use http::{HeaderValue, StatusCode, header as standard};
 
 /// The answer that carries a problem.
@@ -37,17 +38,22 @@ pub(super) fn respond(mut problem: Problem, request_id: &str) -> Response {
 }
 
 /// Sets a header; a value that cannot be one is left out.
-pub(super) fn set(headers: &mut http::HeaderMap, name: &'static str, value: impl Display) {
-    if let Ok(value) = HeaderValue::try_from(value.to_string()) {
+pub(super) fn set(headers: &mut http::HeaderMap, name: impl IntoHeaderName, value: impl Display) {
+    set_text(headers, name, &value.to_string());
+}
+
+/// Like [`set`], for a value that needs no formatting.
+pub(super) fn set_text(headers: &mut http::HeaderMap, name: impl IntoHeaderName, value: &str) {
+    if let Ok(value) = HeaderValue::from_str(value) {
         headers.insert(name, value);
     }
 }
 
 /// The value of a header that may be given once.
-pub(super) fn only<'a>(
-    headers: &'a http::HeaderMap,
-    name: &str,
-) -> Result<Option<&'a HeaderValue>, Box<Problem>> {
+pub(super) fn only(
+    headers: &http::HeaderMap,
+    name: impl AsHeaderName + Display + Copy,
+) -> Result<Option<&HeaderValue>, Box<Problem>> {
     let mut values = headers.get_all(name).iter();
     let first = values.next();
     match values.next() {

@@ -6,17 +6,19 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::wire::{ReadClass, header};
+use flower_api::wire::ReadClass;
 use http::{HeaderValue, StatusCode, header as standard};
+use tracing::Instrument;
 
 use super::{
     Front, args,
-    calls::{Answer, Call, json, serve},
-    problem::{malformed, set},
+    calls::{Answer, Call, json, serve, span},
+    names,
+    problem::{malformed, set, set_text},
 };
 use crate::{
     metrics::CallKind,
-    partition::read::query::{canonical, is_named},
+    partition::read::query::{Key, canonical, is_named},
 };
 
 pub(super) async fn query(State(front): State<Front>, request: Request) -> Response {
@@ -25,7 +27,7 @@ pub(super) async fn query(State(front): State<Front>, request: Request) -> Respo
 
 async fn run_query(call: Call, body: Body) -> Answer {
     let name = call.function()?;
-    let mut class = match call.header(header::READ)? {
+    let mut class = match call.header(&names::READ)? {
         Some(text) => text.parse::<ReadClass>().map_err(malformed)?,
         None => ReadClass::Local,
     };
@@ -36,10 +38,19 @@ async fn run_query(call: Call, body: Body) -> Answer {
     if let ReadClass::Session { min } = &mut class {
         *min = call.session_floor(&service, *min);
     }
-    let answer = service
-        .reader
-        .query(&name, &args, &share, class, call.deadline)
-        .await?;
+    let key = Key {
+        name: name.into(),
+        args: args.into(),
+    };
+    let answer = match service.reader.cached(&key, class) {
+        Some(answer) => answer,
+        None => {
+            let query = service.reader.query_key(&key, &share, class, call.deadline);
+            Box::pin(query)
+                .instrument(span(&call.id, &call.parts.uri))
+                .await?
+        }
+    };
     // What is no printable text names no result.
     let named = call.parts.headers.get_all(standard::IF_NONE_MATCH).iter();
     let mut named = named.filter_map(|value| value.to_str().ok());
@@ -52,11 +63,11 @@ async fn run_query(call: Call, body: Body) -> Answer {
         }
     };
     let headers = response.headers_mut();
-    set(headers, header::REQUEST_ID, &call.id);
-    set(headers, header::REVISION, answer.revision);
-    set(headers, header::DEPLOYMENT, answer.deployment);
-    set(headers, header::READ_SERVED, class);
-    set(headers, standard::ETAG.as_str(), answer.etag);
+    set_text(headers, names::REQUEST_ID, &call.id);
+    headers.insert(names::REVISION, answer.revision.0.into());
+    set_text(headers, names::DEPLOYMENT, &answer.deployment);
+    set(headers, names::READ_SERVED, class);
+    set(headers, standard::ETAG, answer.etag);
     let vary = HeaderValue::from_static("authorization, flower-read");
     headers.insert(standard::VARY, vary);
     headers.insert(

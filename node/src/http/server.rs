@@ -5,13 +5,16 @@ use std::{
     convert::Infallible,
     io,
     pin::Pin,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     task::{Context, Poll},
     time::Duration,
 };
 
-use axum::Router;
-use http::Request;
+use axum::{body::Body, response::Response};
+use http::{Request, Version};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
@@ -23,7 +26,6 @@ use tokio::{
     sync::Semaphore,
 };
 use tokio_util::sync::CancellationToken;
-use tower::ServiceExt;
 
 use super::{
     auth::Api,
@@ -63,6 +65,9 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// HTTP/2 begins with, and nothing else limits the wait for all of it.
 const FIRST_BYTES: usize = 24;
 
+/// Responds to the requests of one port.
+pub(super) type Handler = Arc<dyn Fn(Request<Body>) -> Fut<'static, Response> + Send + Sync>;
+
 /// Both ports' connections.
 pub(super) struct Doors {
     closing: CancellationToken,
@@ -97,7 +102,7 @@ impl Doors {
         env: &Env,
         api: Api,
         mut listener: Box<dyn Listener>,
-        router: Router,
+        handler: Handler,
     ) {
         let (closing, world) = (self.closing.clone(), env.clone());
         let (graceful, stall) = (self.graceful.clone(), self.stall);
@@ -118,20 +123,25 @@ impl Doors {
                     accepted = next(&world, &mut *listener, &room, &guests) => accepted,
                 };
                 let timer = HeadTimer::new(&world, idle_timeout);
-let stream = TokioIo::new(Prompt::new(&world, stream, stall, timer.clone()));
+                let stream = TokioIo::new(Prompt::new(&world, stream, stall, timer.clone()));
                 let reader = unread.reader();
                 let seat = guests.enter();
-                let (answers, calls, router) = (reader.clone(), seat.clone(), router.clone());
+                let (answers, calls, handler) = (reader.clone(), seat.clone(), handler.clone());
+                let multiplexed = Arc::new(AtomicBool::new(false));
+                let http2 = multiplexed.clone();
                 let service = service_fn(move |request: Request<Incoming>| {
+                    http2.store(request.version() == Version::HTTP_2, Relaxed);
                     let (answers, call) = (answers.clone(), calls.call());
-                    let answer = router.clone().oneshot(request);
-                    async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await?))) }
+                    let answer = handler(request.map(Body::new));
+                    async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await))) }
                 });
-                let connection = builder(timer).serve_connection(stream, service).into_owned();
+                let connection = builder(timer)
+                    .serve_connection(stream, service)
+                    .into_owned();
                 let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
                     break;
                 };
-                let connection = watcher.watch(connection);
+                let connection = coalesced(watcher.watch(connection), multiplexed);
                 world.tasks.spawn_brief("connection", async move {
                     let ended = tokio::select! {
                         biased;
@@ -162,6 +172,23 @@ let stream = TokioIo::new(Prompt::new(&world, stream, stall, timer.clone()));
             tracing::warn!("requests were still running at the shutdown deadline");
         }
     }
+}
+
+/// Runs an HTTP/2 connection after the other ready tasks, so that their responses share a write.
+/// Tokio would otherwise run it right after each stream that wakes it.
+fn coalesced<F: Future + Send + 'static>(
+    connection: F,
+    multiplexed: Arc<AtomicBool>,
+) -> Fut<'static, F::Output> {
+    let (mut connection, mut yielded) = (Box::pin(connection), false);
+    Box::pin(std::future::poll_fn(move |cx| {
+        yielded = !yielded && multiplexed.load(Relaxed);
+        if yielded {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
+        connection.as_mut().poll(cx)
+    }))
 }
 
 /// The next connection, once there is room for one: when there is none, it is made.

@@ -6,7 +6,6 @@
 //! made as they are read, and do not count.
 
 use std::{
-    collections::HashMap,
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
@@ -21,9 +20,10 @@ use http::{HeaderMap, header as standard};
 use http_body::{Frame, SizeHint};
 use http_body_util::BodyExt;
 use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
 use tokio_util::sync::CancellationToken;
 
-use super::problem::respond;
+use super::{names, problem::respond};
 use crate::env::{Clock, Mono};
 
 /// Handed to a connection at a time: that it takes the next one shows that its client reads.
@@ -52,8 +52,8 @@ struct Held {
     /// Of all answers, and of their bodies: one that several share counts once.
     bytes: usize,
     /// By its address: how many answers hold a body, and its bytes.
-    bodies: HashMap<usize, (usize, usize)>,
-    readers: HashMap<u64, Account>,
+    bodies: FxHashMap<usize, (usize, usize)>,
+    readers: FxHashMap<u64, Account>,
     last_reader: u64,
 }
 
@@ -238,7 +238,7 @@ impl Reader {
             return Response::from_parts(parts, body);
         };
         // That of a mutation, which has happened, and whose result may be known to nobody else.
-        let owed = parts.headers.contains_key(header::IDEMPOTENCY_KEY);
+        let owed = parts.headers.contains_key(names::IDEMPOTENCY_KEY);
         let Some(answer) = Answer::new(self, data, owed) else {
             // Small, so that there is room for it.
             return self.hold(refused(&parts.headers));

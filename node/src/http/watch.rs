@@ -161,7 +161,7 @@ fn allowed(call: &Call) -> Allowed {
 
 /// The revision up to which the client has everything.
 fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
-    let Some(text) = call.header("last-event-id")? else {
+    let Some(text) = call.header(&http::HeaderName::from_static("last-event-id"))? else {
         return Ok(Revision(0));
     };
     let digits = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());

@@ -88,8 +88,9 @@ pub enum Direction {
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
-    calls: IntCounterVec,
-    call_seconds: HistogramVec,
+    /// Indexed by kind and outcome.
+    calls: [[IntCounter; 6]; 2],
+    call_seconds: [Histogram; 2],
     batch_mutations: Histogram,
     conflicts: IntCounter,
     propagation_cells: Histogram,
@@ -118,9 +119,15 @@ impl Metrics {
     /// Never: the names are constants that a test registers.
     pub fn new() -> Self {
         let registry = Registry::new();
-        let metrics = Self {
-            calls: counters(&registry, "flower_calls_total"),
-            call_seconds: histograms(&registry, "flower_call_duration_seconds", &seconds(0.000_5)),
+        let calls = counters(&registry, "flower_calls_total");
+        let calls = |kind: CallKind| {
+            CallOutcome::ALL
+                .map(|outcome| calls.with_label_values(&[kind.label(), outcome.label()]))
+        };
+        let durations = histograms(&registry, "flower_call_duration_seconds", &seconds(0.000_5));
+        Self {
+            calls: CallKind::ALL.map(calls),
+            call_seconds: CallKind::ALL.map(|kind| durations.with_label_values(&[kind.label()])),
             batch_mutations: histogram(&registry, "flower_batch_mutations", &doubling(1.0, 11)),
             conflicts: counter(&registry, "flower_mutation_conflicts_total"),
             propagation_cells: histogram(&registry, "flower_propagation_cells", &doubling(1.0, 15)),
@@ -145,26 +152,13 @@ impl Metrics {
                 ),
             ),
             registry,
-        };
-        for kind in CallKind::ALL {
-            for outcome in CallOutcome::ALL {
-                metrics
-                    .calls
-                    .with_label_values(&[kind.label(), outcome.label()]);
-            }
-            metrics.call_seconds.with_label_values(&[kind.label()]);
         }
-        metrics
     }
 
     /// A call ended after `seconds`.
     pub fn call(&self, kind: CallKind, outcome: CallOutcome, seconds: f64) {
-        self.calls
-            .with_label_values(&[kind.label(), outcome.label()])
-            .inc();
-        self.call_seconds
-            .with_label_values(&[kind.label()])
-            .observe(seconds);
+        self.calls[kind as usize][outcome as usize].inc();
+        self.call_seconds[kind as usize].observe(seconds);
     }
 
     /// So many mutations were prepared again, because what they had read was written meanwhile.

@@ -159,6 +159,10 @@ async fn compare(
                 &label,
                 values.with_context(|| format!("{case} on {label}"))?,
             );
+            if group.system == System::Flower && case.starts_with("write") {
+                // Flower checkpoints once writes have stopped; keep that out of the next turn.
+                tokio::time::sleep(std::time::Duration::from_secs(2)).await;
+            }
             usage::settle().await;
             group.set_paused(true);
         }

@@ -122,7 +122,7 @@ fn follow_tokens(env: &Env, tokens: Arc<Tokens>) {
         loop {
             tokio::select! {
                 () = world.tasks.stopping() => return Ok(()),
-                () = world.sleep(TOKENS_EVERY) => {}
+                () = world.tick(TOKENS_EVERY) => {}
             }
             match tokens.reload() {
                 Ok(true) => {

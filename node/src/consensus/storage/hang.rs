@@ -40,7 +40,7 @@ pub(crate) async fn watch(consensus: Consensus) -> Result<(), Fatal> {
         tokio::select! {
             biased;
             () = env.tasks.stopping() => return Ok(()),
-            () = env.sleep(EVERY) => {}
+            () = env.tick(EVERY) => {}
         }
         let flush = consensus.0.log.awaited();
         looks = match flush.is_some() && flush == last {

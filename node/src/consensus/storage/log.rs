@@ -17,6 +17,7 @@ use openraft::{
     LogState, OptionalSend, RaftLogReader, storage::IOFlushed, storage::RaftLogStorage,
 };
 use parking_lot::Mutex;
+use rand::RngCore;
 use tokio::sync::{oneshot, watch};
 
 use super::state::StateStore;
@@ -107,6 +108,25 @@ impl FlushedLog {
             .flushed
             .borrow()
             .ok_or_else(|| io::Error::other("the log flush returned no position"))
+    }
+
+    /// Starts the journal. A log from the first release stays without one, in its own format, until
+    /// `upgraded` says that the group has left that release behind.
+    pub(crate) fn start_journal(&self, upgraded: bool) {
+        let salt = self.0.env.seeds.child("journal").rng().next_u64();
+        if (upgraded || !self.0.log.predates_journal())
+            && let Err(error) = self.0.log.start_journal(&*self.0.env.disk, salt)
+        {
+            tracing::warn!(%error, "cannot create raft.journal; writes are slower until a restart");
+        }
+    }
+
+    /// Leaves the whole log in `raft.redb`, where every version can read it.
+    pub(crate) async fn close_journal(&self) -> Result<(), Fatal> {
+        let log = self.0.log.clone();
+        let closed = self.0.env.run_on(LaneId::Log, move || log.close_journal());
+        let closed = closed.await.map_err(|e| Fatal::new(e.to_string()))?;
+        closed.map_err(|e| Fatal::new(e.to_string()))
     }
 
     /// The number of the flush that is waited for, if one is.

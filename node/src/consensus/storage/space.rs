@@ -212,7 +212,7 @@ pub(crate) fn without_room(
 async fn keep_looking(env: &Env, send: &watch::Sender<Disk>) {
     loop {
         tokio::select! {
-            () = env.sleep(EVERY) => {}
+            () = env.tick(EVERY) => {}
             () = env.tasks.stopping() => return,
         }
         if let Some(disk) = look(env).await {

@@ -1,6 +1,5 @@
-//! The consensus library's state machine over the store's state: entries are applied, images
-//! installed and checkpoints made on the state lane, one after the other. A checkpoint waits
-//! for its log. No decisions about when: `upkeep` has those.
+//! openraft's state machine: applies entries, installs snapshots and writes checkpoints.
+//! `checkpoints` decides when to checkpoint.
 
 use std::{
     io,
@@ -39,6 +38,8 @@ use crate::{
 
 /// Entries applied in one job of the state lane: the view is published once for all of them.
 const APPLY_AT_ONCE: usize = 128;
+/// Bytes that may be applied during a checkpoint; further entries wait for it.
+const CHECKPOINT_BUFFER_BYTES: u64 = 2 << 20;
 /// How long a checkpoint waits for its log before it asks again.
 const LOG_WAIT: Duration = Duration::from_millis(5);
 
@@ -70,7 +71,9 @@ struct Shared {
     state: Mutex<State>,
     views: Views,
     log: FlushedLog,
-    /// One of apply, checkpoint and install at a time, in the order in which they ask.
+    /// Held for a whole checkpoint or snapshot installation. Taken before `turn`.
+    file: Arc<tokio::sync::Mutex<()>>,
+    /// Serializes applying, installing and the start of a checkpoint.
     turn: tokio::sync::Mutex<()>,
     applied: watch::Sender<AppliedAt>,
     checkpointed: watch::Sender<Option<Checkpointed>>,
@@ -112,6 +115,7 @@ impl StateStore {
             state: Mutex::new(state),
             views,
             log,
+            file: Arc::default(),
             turn: tokio::sync::Mutex::new(()),
             applied: watch::Sender::new(applied),
             checkpointed: watch::Sender::new(Some(durable)),
@@ -204,13 +208,11 @@ impl StateStore {
         self.0.views.oldest_age_ms(self.0.env.clock.mono().ms())
     }
 
-    /// Makes everything applied durable; waits for the log to be.
+    /// Makes everything applied durable, after the log. Entries are applied meanwhile.
     pub(crate) async fn checkpoint(&self) -> io::Result<Checkpointed> {
-        let _turn = self.0.turn.lock().await;
-        self.checkpoint_in_turn().await
-    }
-
-    async fn checkpoint_in_turn(&self) -> io::Result<Checkpointed> {
+        // The jobs own this guard, because they go on if this future is dropped.
+        let file = self.0.file.clone().lock_owned().await;
+        let turn = self.0.turn.lock().await;
         let applied = self.view().applied();
         let current = *self.0.checkpointed.borrow();
         if let Some(current) = current.filter(|c| c.position() == applied) {
@@ -227,20 +229,28 @@ impl StateStore {
             }
             self.0.env.sleep(LOG_WAIT).await;
         };
-        let made = self
-            .on_lane(move |shared| {
+        let begin = move |shared: &Shared| {
+            shared.dirty_bytes.store(0, Ordering::Relaxed);
+            Ok((shared.state.lock().begin_checkpoint(log)?, file))
+        };
+        let (checkpoint, file) = self.on_lane(begin).await?;
+        drop(turn);
+        let write = move |shared: &Shared| {
+            if let Some(checkpoint) = checkpoint {
                 let begun = shared.env.clock.mono();
-                let made = shared.state.lock().checkpoint(log)?;
+                let written = checkpoint.write();
+                shared.state.lock().finish_checkpoint(written)?;
                 shared
                     .env
                     .probe
                     .checkpointed(shared.env.clock.mono() - begun);
-                shared.dirty_bytes.store(0, Ordering::Relaxed);
-                Ok(made)
-            })
-            .await?;
-        self.0.checkpointed.send_replace(Some(made));
-        Ok(made)
+            }
+            let made = shared.state.lock().checkpointed();
+            shared.checkpointed.send_replace(Some(made));
+            drop(file);
+            Ok(made)
+        };
+        self.run_on(LaneId::Image, write).await
     }
 
     /// Proof that the state is durable up to `index`; makes a checkpoint when it is not yet.
@@ -267,12 +277,16 @@ impl StateStore {
         &self,
         work: impl FnOnce(&Shared) -> Result<T, flower_store::Fatal> + Send + 'static,
     ) -> io::Result<T> {
+        self.run_on(LaneId::State, work).await
+    }
+
+    async fn run_on<T: Send + 'static>(
+        &self,
+        lane: LaneId,
+        work: impl FnOnce(&Shared) -> Result<T, flower_store::Fatal> + Send + 'static,
+    ) -> io::Result<T> {
         let shared = self.0.clone();
-        let done = self
-            .0
-            .env
-            .run_on(LaneId::State, move || work(&shared))
-            .await;
+        let done = self.0.env.run_on(lane, move || work(&shared)).await;
         let failed = match done {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(fatal)) => fatal.to_string(),
@@ -375,6 +389,12 @@ impl RaftStateMachine<Types> for StateStore {
                     responder,
                 });
             }
+            let patches = batch.iter().flat_map(|entry| entry.payload.patches());
+            let bytes = self.dirty_bytes() + patches.map(|patch| patch.size()).sum::<u64>();
+            let _file = match bytes > CHECKPOINT_BUFFER_BYTES {
+                true => Some(self.0.file.lock().await),
+                false => None,
+            };
             let _turn = self.0.turn.lock().await;
             self.on_lane(move |shared| shared.apply(batch)).await?;
         }
@@ -386,6 +406,7 @@ impl RaftStateMachine<Types> for StateStore {
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, image: Image) -> io::Result<()> {
+        let _file = self.0.file.lock().await;
         let _turn = self.0.turn.lock().await;
         let expected = meta.last_log_id.as_ref().map(position);
         // The views up to there are not made from entries: what they hold is unknown.

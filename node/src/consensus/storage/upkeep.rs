@@ -1,8 +1,5 @@
-//! When the state is made durable and the log given up: a checkpoint after so many applied
-//! bytes or so long after the first one; a snapshot (metadata only) and a purge behind it
-//! after so many bytes of log. What follows an image on its way is kept for its receiver, until
-//! the log is so large that the image is given up.
-//! The decisions are pure functions; two tasks carry them out.
+//! Log purging. Once the log is large enough, everything behind a checkpoint is purged, except the
+//! entries that a snapshot's receiver will need. If those grow too large, the transfer restarts.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,7 +18,7 @@ use crate::{
 use super::{log::FlushedLog, space::Space, state::StateStore};
 
 /// How often the log's size is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const LOOK_EVERY: Duration = Duration::from_millis(200);
 /// A snapshot that takes longer is asked for again.
 const SNAPSHOT_LIMIT: Duration = Duration::from_secs(30);
 /// Entries always kept behind the snapshot, for followers that are a little behind.
@@ -47,7 +44,8 @@ pub(crate) fn start(
     space: &Space,
     settings: &ConsensusSettings,
 ) {
-    let checkpoints = checkpoints(env.clone(), state.clone(), settings.clone());
+    let checkpoints =
+        super::checkpoints::run(env.clone(), state.clone(), space.clone(), settings.clone());
     env.tasks.spawn("checkpoints", checkpoints);
     let purge = Purge {
         env: env.clone(),
@@ -59,35 +57,6 @@ pub(crate) fn start(
         after_bytes: settings.snapshot_after_log_bytes,
     };
     env.tasks.spawn("purge", purge.run());
-}
-
-async fn checkpoints(
-    env: Env,
-    state: StateStore,
-    settings: ConsensusSettings,
-) -> Result<(), Fatal> {
-    loop {
-        tokio::select! {
-            () = state.dirtied() => {}
-            () = env.tasks.stopping() => return Ok(()),
-        }
-        if !state.is_dirty() {
-            continue;
-        }
-        let due = env.clock.mono() + settings.checkpoint_every;
-        while state.dirty_bytes() < settings.checkpoint_bytes && env.clock.mono() < due {
-            tokio::select! {
-                () = state.dirtied() => {}
-                () = env.clock.sleep_until(due) => {}
-                () = env.tasks.stopping() => return Ok(()),
-            }
-        }
-        if let Err(error) = state.checkpoint().await
-            && !env.tasks.is_stopping()
-        {
-            return Err(Fatal::new(format!("a checkpoint failed: {error}")));
-        }
-    }
 }
 
 struct Purge {
@@ -104,7 +73,7 @@ impl Purge {
     async fn run(self) -> Result<(), Fatal> {
         loop {
             tokio::select! {
-                () = self.env.sleep(LOOK_EVERY) => {}
+                () = self.env.tick(LOOK_EVERY) => {}
                 () = self.env.tasks.stopping() => return Ok(()),
             }
             let bytes = self.log.reader().stats().log_bytes;

@@ -84,6 +84,7 @@ pub(crate) struct Links {
     secrets: Arc<dyn PeerSecrets>,
     rng: Mutex<StdRng>,
     links: Mutex<HashMap<(MemberId, Purpose), Link>>,
+    pub(crate) relay_handler: Mutex<std::sync::Weak<super::relay::RelayHandler>>,
     clients: Mutex<HashMap<MemberId, String>>,
     contacts: Contacts,
     /// Members whose last answer to an append said that their volume is nearly full.
@@ -114,6 +115,7 @@ impl Links {
             contacts: Contacts::new(env),
             rng: Mutex::new(env.seeds.child("links").rng()),
             links: Mutex::default(),
+            relay_handler: Mutex::default(),
             clients: Mutex::default(),
             low: Mutex::default(),
             told: Mutex::default(),

@@ -4,5 +4,7 @@ pub(super) mod addresses;
 pub(super) mod handshake;
 pub(super) mod links;
 pub(super) mod peers;
+mod piggyback;
+pub(super) mod relay;
 pub(super) mod server;
 pub(super) mod wire;

@@ -4,13 +4,15 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::MemberId;
+use futures::{Stream, future::BoxFuture, stream::BoxStream};
 use openraft::{
     RaftNetworkFactory, RaftNetworkV2, Snapshot,
     errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
-    network::{Backoff, RPCOption},
+    network::{Backoff, RPCOption, stream_append_sequential},
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+        TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+        VoteResponse,
     },
 };
 
@@ -32,6 +34,8 @@ const APPEND_LIMIT: Duration = Duration::from_secs(3);
 const BACKOFF: [u64; 4] = [50, 100, 200, 400];
 /// Then always this, milliseconds.
 const BACKOFF_MAX: u64 = 500;
+
+type Rpc<T> = Result<T, RPCError<Types>>;
 
 /// Makes the library's clients.
 pub(crate) struct Network {
@@ -194,6 +198,18 @@ impl RaftNetworkV2<Types> for Client {
             }
             other => Err(unexpected(&other)),
         }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Types>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        let input = super::piggyback::filter(self.links.env().clock.clone(), input);
+        stream_append_sequential(self, Box::pin(input), option)
     }
 
     async fn vote(

@@ -29,11 +29,12 @@ use tokio::{io::ReadHalf, io::WriteHalf, sync::Semaphore};
 
 use crate::{
     consensus::{
-        Raft,
+        Raft, Timing,
         failover::Failover,
         members::identity::Judgement,
         snapshot::receive::Receiver,
         storage::space::{self, Space},
+        ticks,
         types::{WireVote, decode, encode, entry, log_id, position},
     },
     env::{Env, Fatal, Listener, Mono},
@@ -74,8 +75,21 @@ pub(crate) struct Server {
 pub(crate) type Complaints = Mutex<BTreeMap<(IpAddr, String), Mono>>;
 
 impl Server {
+    /// Serves the peer port, and paces Raft's timer by what arrives there.
+    pub(crate) fn start(self, listener: Box<dyn Listener>, timing: Timing) {
+        let env = self.env.clone();
+        let ticks = ticks::run(
+            env.clone(),
+            self.raft.clone(),
+            self.failover.clone(),
+            timing,
+        );
+        env.tasks.spawn("ticks", ticks);
+        env.tasks.spawn("peer port", self.run(listener));
+    }
+
     /// Accepts until the node stops.
-    pub(crate) async fn run(self, mut listener: Box<dyn Listener>) -> Result<(), Fatal> {
+    async fn run(self, mut listener: Box<dyn Listener>) -> Result<(), Fatal> {
         let room = Arc::new(Semaphore::new(CONNECTIONS));
         loop {
             let Ok(place) = room.clone().acquire_owned().await else {
@@ -126,6 +140,7 @@ impl Server {
         let (read, write) = tokio::io::split(stream);
         let served = match hello.purpose {
             Purpose::Image => self.take_image(read, write).await,
+            Purpose::Relay => super::relay::serve(&self.links, read, write).await,
             purpose => self.answer_all(purpose, read, write).await,
         };
         if let Err(error) = served {
@@ -268,7 +283,6 @@ impl Server {
 
     /// Takes entries, or a sign of life.
     async fn append(&self, append: Append) -> io::Result<Response> {
-        self.failover.heard(append.vote);
         let decoded = append.records.iter().map(|bytes| {
             LogRecord::decode(bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
         });
@@ -302,6 +316,9 @@ impl Server {
                 .is_some_and(|previous| previous.index <= had.index)
         {
             return Ok(Response::Failed(self.links.went_back(had).await));
+        }
+        if taken.as_ref().is_ok_and(is_taken) {
+            self.failover.heard(append.vote);
         }
         if let Some(word) = &append.word
             && taken.as_ref().is_ok_and(is_taken)

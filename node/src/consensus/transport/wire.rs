@@ -27,6 +27,8 @@ pub(crate) enum Purpose {
     Fence,
     /// One image.
     Image,
+    /// Mutations on their way to the leader. The first release closes such a connection.
+    Relay,
 }
 
 impl Purpose {
@@ -35,7 +37,7 @@ impl Purpose {
         match self {
             Self::Append => PEER_MESSAGE_BYTES + FRAME_BYTES,
             Self::Image => 2 * FRAME_BYTES,
-            Self::Heartbeat | Self::Control | Self::Fence => SMALL_FRAME,
+            Self::Heartbeat | Self::Control | Self::Fence | Self::Relay => SMALL_FRAME,
         }
     }
 }
@@ -151,17 +153,22 @@ pub(crate) enum ImageAnswer {
 /// Bytes of a frame's head: length and number.
 const HEAD: usize = 12;
 
+pub(super) fn frame_head(number: u64, body: &[u8]) -> io::Result<[u8; HEAD]> {
+    let length = u32::try_from(body.len())
+        .map_err(|_| bad_data(format!("a message of {} bytes is too large", body.len())))?;
+    let mut head = [0; HEAD];
+    head[..4].copy_from_slice(&length.to_be_bytes());
+    head[4..].copy_from_slice(&number.to_be_bytes());
+    Ok(head)
+}
+
 /// Writes one frame. The number pairs answers with requests.
 pub(crate) async fn write_frame(
     to: &mut (impl AsyncWrite + Unpin),
     number: u64,
     body: &[u8],
 ) -> io::Result<()> {
-    let length = u32::try_from(body.len())
-        .map_err(|_| bad_data(format!("a message of {} bytes is too large", body.len())))?;
-    let mut head = [0; HEAD];
-    head[..4].copy_from_slice(&length.to_be_bytes());
-    head[4..].copy_from_slice(&number.to_be_bytes());
+    let head = frame_head(number, body)?;
     // The head shares a packet with the start of the body, so that the peer wakes only once.
     let (start, rest) = body.split_at(body.len().min(SMALL_FRAME as usize));
     to.write_all(&[&head, start].concat()).await?;

@@ -34,6 +34,7 @@ pub struct Reader {
     env: Env,
     consensus: Consensus,
     queries: Queries,
+    recovered: tokio::sync::watch::Receiver<bool>,
 }
 
 /// An answered query.
@@ -56,6 +57,7 @@ impl Reader {
             env: env.clone(),
             consensus: consensus.clone(),
             queries: queries.clone(),
+            recovered: consensus.recovered(),
         }
     }
 
@@ -95,8 +97,7 @@ impl Reader {
     /// quorum can tell, and there may be none for long. What is applied already is a whole state
     /// that the group had, and `local` asks for no more.
     async fn is_ready(&self, class: ReadClass, deadline: Mono) -> bool {
-        let mut recovered = self.consensus.recovered();
-        if *recovered.borrow() {
+        if *self.recovered.borrow() {
             return true;
         }
         let suffices = class == ReadClass::Local && self.consensus.view().applied().is_some();
@@ -104,6 +105,7 @@ impl Reader {
             true => deadline.min(self.consensus.opened() + LEADERLESS),
             false => deadline,
         };
+        let mut recovered = self.recovered.clone();
         let recovery = recovered.wait_for(|recovered| *recovered);
         let recovered = matches!(self.env.until(patience, recovery).await, Some(Ok(_)));
         recovered || patience < deadline
@@ -125,8 +127,33 @@ impl Reader {
             name: name.into(),
             args: args.into(),
         };
+        self.query_key(&key, share, class, deadline).await
+    }
+
+    /// The cached result of a query, if `class` can be served without waiting.
+    pub(crate) fn cached(&self, key: &Key, class: ReadClass) -> Option<Answer> {
+        let min = match class {
+            ReadClass::Local => Revision(0),
+            ReadClass::Session { min } => min,
+            ReadClass::Bounded { .. } | ReadClass::Fresh => return None,
+        };
+        let view = self.recovered.borrow().then(|| self.consensus.view());
+        let view = view.filter(|view| view.revision() >= min)?;
+        Self::answer(self.queries.cached(key, &view)?).ok()
+    }
+
+    pub(crate) async fn query_key(
+        &self,
+        key: &Key,
+        share: &Share,
+        class: ReadClass,
+        deadline: Mono,
+    ) -> Result<Answer, Box<Problem>> {
         let view = self.view(class, deadline).await?;
-        let answered = self.queries.answer(&key, share, view, deadline).await?;
+        Self::answer(self.queries.answer(key, share, view, deadline).await?)
+    }
+
+    fn answer(answered: query::Answered) -> Result<Answer, Box<Problem>> {
         let revision = answered.revision;
         match &answered.outcome.result {
             Ok(result) => Ok(Answer {

@@ -8,6 +8,7 @@ pub(crate) mod backfill;
 mod driver;
 pub mod prepare;
 mod proposer;
+pub(crate) mod relay;
 pub mod route;
 
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use crate::{
 use driver::Driver;
 
 /// How long a batch stays open while other calls are in progress.
-const LINGER_MS: u64 = 3;
+const LINGER_MS: u64 = 10;
 
 /// What the writer needs besides the lane.
 #[derive(Clone)]

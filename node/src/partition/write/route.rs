@@ -15,7 +15,7 @@ use http_body_util::Full;
 use serde::de::DeserializeOwned;
 
 use crate::{
-    consensus::{Consensus, LeaderInfo},
+    consensus::{Consensus, LeaderInfo, Relay, Relayed},
     env::{Env, Fut, Mono},
     net::{
         dial::Answer,
@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-use super::{Writer, unknown};
+use super::{Writer, relay, unknown};
 
 /// Between two looks at who leads, while nobody does.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -41,6 +41,7 @@ pub struct Router {
     consensus: Consensus,
     writer: Writer,
     forwarder: Forwarder,
+    relay: Relay,
 }
 
 /// What is passed on of a request, whoever answers it.
@@ -59,9 +60,9 @@ pub struct Origin {
 /// An answer.
 #[derive(Debug)]
 pub enum Routed {
-    /// Given by this node.
+    /// From this node, or relayed from the leader.
     Here(Box<Reply>),
-    /// Given by the leader.
+    /// The leader's HTTP response.
     There(Answer),
 }
 
@@ -80,6 +81,7 @@ impl Router {
             consensus: consensus.clone(),
             writer,
             forwarder,
+            relay: consensus.relay(),
         }
     }
 
@@ -118,12 +120,8 @@ impl Router {
                     }
                 }
                 Next::To(leader) if !origin.forwarded => {
-                    let request = forwarded_mutation(&call, origin, &leader, self.left(origin));
-                    match self.forward(request, origin).await {
-                        Ok(answer) if maybe => {
-                            return Ok(Routed::There(doubtful(answer, call.minted)));
-                        }
-                        Ok(answer) => return Ok(Routed::There(answer)),
+                    match Box::pin(self.mutate_on(&leader, &call, origin, maybe)).await {
+                        Ok(result) => return result,
                         Err(outcome) => maybe |= outcome == Outcome::Unknown,
                     }
                 }
@@ -131,6 +129,37 @@ impl Router {
                 Next::Nowhere => {}
             }
             self.pause(origin, maybe).await?;
+        }
+    }
+
+    /// One attempt on another node. The outer error says what is known of an attempt to repeat;
+    /// `maybe` is whether an earlier one may have committed.
+    async fn mutate_on(
+        &self,
+        leader: &LeaderInfo,
+        call: &Mutation,
+        origin: &Origin,
+        maybe: bool,
+    ) -> Result<Result<Routed, Box<Problem>>, Outcome> {
+        match relay::send(&self.relay, leader, call, origin, self.left(origin)).await {
+            Relayed::Response(Ok(reply)) => Ok(Ok(Routed::Here(Box::new(reply)))),
+            Relayed::Response(Err(p))
+                if p.code == admin::code::NOT_LEADER
+                    || (p.status >= 500 && p.outcome == Outcome::Unknown) =>
+            {
+                Err(p.outcome)
+            }
+            Relayed::Response(Err(problem)) => Ok(Err(still(problem, maybe))),
+            Relayed::Lost => Err(Outcome::Unknown),
+            Relayed::Declined => {
+                let request = forwarded_mutation(call, origin, leader, self.left(origin));
+                let answer = Box::pin(self.forward(request, origin)).await?;
+                Ok(Ok(Routed::There(if maybe {
+                    doubtful(answer, call.minted)
+                } else {
+                    answer
+                })))
+            }
         }
     }
 

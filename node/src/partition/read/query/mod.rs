@@ -95,6 +95,19 @@ impl Queries {
         self.0.evaluations.load(Ordering::Relaxed)
     }
 
+    /// The cached result of `key` in `view`, unless it is an error.
+    pub(crate) fn cached(&self, key: &Key, view: &StateView) -> Option<Answered> {
+        let deployment = self.deployment(view).ok()?;
+        let mut board = self.board();
+        let recent = self.0.consensus.recent();
+        let outcome = recent.with(|ring| board.cached(key, &deployment, index(view), ring))?;
+        Some(Answered {
+            outcome,
+            revision: view.revision(),
+            deployment,
+        })
+    }
+
     /// The outcome of `key` in `view`, or in a later one. `share` is what its arguments take up.
     ///
     /// # Errors

@@ -107,6 +107,26 @@ impl Board {
         self.cache.stats()
     }
 
+    /// A successful cached result that is valid at `at`.
+    pub(crate) fn cached(
+        &mut self,
+        key: &Key,
+        deployment: &str,
+        at: u64,
+        ring: &Ring,
+    ) -> Option<Arc<Outcome>> {
+        if self.volatile.contains(&key.name) {
+            return None;
+        }
+        match self.cache.find(key, deployment, at, ring) {
+            Found::Valid(outcome, _) if outcome.result.is_ok() => {
+                self.cache.count(true);
+                Some(outcome)
+            }
+            _ => None,
+        }
+    }
+
     /// What a call does that needs the outcome at `at` or later.
     pub(crate) fn next(&mut self, key: &Key, deployment: &str, at: u64, ring: &Ring) -> Next {
         if self.volatile.contains(&key.name) {

@@ -122,8 +122,12 @@ impl Cache {
             self.release(key);
             return Found::Nothing;
         }
-        let (kept, holds) = (entry.rank.0, entry.holds);
-        self.rank(key, kept);
+        let ((kept, used), holds) = (entry.rank, entry.holds);
+        // An entry that is far from eviction need not move to the back of the order.
+        let bytes_each = (self.stats.bytes / self.entries.len() as u64).max(1);
+        if self.ticks - used >= self.limit / bytes_each / 8 {
+            self.rank(key, kept);
+        }
         Found::Valid(outcome, holds)
     }
 

@@ -124,7 +124,7 @@ impl Watches {
         let inner = &self.0;
         let mut applied = inner.consensus.applied();
         // Kept from turn to turn: while something is applied all the time, it must come too.
-        let mut tick = self.now() + TICK;
+        let mut tick = inner.env.tick(TICK);
         loop {
             inner.queries.catch_up();
             tokio::select! {
@@ -133,9 +133,9 @@ impl Watches {
                     inner.env.tasks.stopping().await;
                     return Ok(());
                 },
-                () = inner.env.clock.sleep_until(tick) => {
+                () = &mut tick => {
                     inner.queries.tick();
-                    tick = self.now() + TICK;
+                    tick = inner.env.tick(TICK);
                 }
             }
         }
