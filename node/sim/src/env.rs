@@ -34,6 +34,9 @@ struct Settings {
     /// The monotonic clock: its reading at a true time, and how fast it goes from there on.
     drift: Mutex<Option<Drift>>,
     stalled_until_ms: AtomicU64,
+    /// Hosts that refuse connections from this one.
+    refusing: Mutex<std::collections::BTreeSet<String>>,
+    resets: AtomicU64,
 }
 
 #[derive(Clone, Copy)]
@@ -53,6 +56,36 @@ impl Drift {
 }
 
 impl Controls {
+    /// Makes `host` refuse or accept new connections from this host.
+    pub fn set_refused_by(&self, host: &str, refused: bool) {
+        let mut hosts = self
+            .0
+            .refusing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if refused {
+            hosts.insert(host.to_owned());
+        } else {
+            hosts.remove(host);
+        }
+    }
+    fn is_refused_by(&self, address: &str) -> bool {
+        let hosts = self
+            .0
+            .refusing
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        address
+            .rsplit_once(':')
+            .is_some_and(|(host, _)| hosts.contains(host))
+    }
+    /// Fails the next read on each of this host's open connections.
+    pub fn reset_connections(&self) {
+        self.0.resets.fetch_add(1, Ordering::Relaxed);
+    }
+    fn resets(&self) -> u64 {
+        self.0.resets.load(Ordering::Relaxed)
+    }
     /// Lets the monotonic clock go at so many thousandths of the true speed from now on.
     pub fn set_drift(&self, permille: u64) {
         let (since, read) = (now(), self.mono());
@@ -114,6 +147,7 @@ pub fn env(seeds: SeedTree, name: &str, disk: &SimDisk, audit: &Audit, controls:
     Env {
         clock: Arc::new(SimClock::new(controls)),
         net: Arc::new(SimNet {
+            controls: controls.clone(),
             name: name.clone(),
             audit: audit.clone(),
         }),
@@ -165,7 +199,9 @@ impl Clock for SimClock {
 }
 
 /// Turmoil's sockets.
+#[derive(Clone)]
 pub struct SimNet {
+    controls: Controls,
     name: Arc<str>,
     audit: Audit,
 }
@@ -174,12 +210,15 @@ impl SimNet {
     /// The sockets of the host `name`.
     pub fn new(name: &str, audit: &Audit) -> Self {
         Self {
+            controls: Controls::default(),
             name: name.into(),
             audit: audit.clone(),
         }
     }
     fn audited(&self, stream: TcpStream) -> Box<dyn ByteStream> {
         Box::new(Audited {
+            controls: self.controls.clone(),
+            resets: self.controls.resets(),
             stream,
             name: self.name.clone(),
             audit: self.audit.clone(),
@@ -191,17 +230,19 @@ impl Net for SimNet {
     fn listen(&self, at: SocketAddr) -> Fut<'_, io::Result<Box<dyn Listener>>> {
         Box::pin(async move {
             let listener = TcpListener::bind(at).await?;
-            let net = Self {
-                name: self.name.clone(),
-                audit: self.audit.clone(),
-            };
+            let net = self.clone();
             Ok(Box::new(SimListener { listener, net }) as Box<dyn Listener>)
         })
     }
 
     fn dial(&self, to: &str) -> Fut<'_, io::Result<Box<dyn ByteStream>>> {
         let to = to.to_owned();
-        Box::pin(async move { Ok(self.audited(TcpStream::connect(to).await?)) })
+        Box::pin(async move {
+            if self.controls.is_refused_by(&to) {
+                return Err(io::ErrorKind::ConnectionRefused.into());
+            }
+            Ok(self.audited(TcpStream::connect(to).await?))
+        })
     }
 }
 
@@ -224,6 +265,9 @@ impl Listener for SimListener {
 
 /// A stream whose written bytes go into the audit.
 struct Audited {
+    controls: Controls,
+    /// The number of resets before it was opened.
+    resets: u64,
     stream: TcpStream,
     name: Arc<str>,
     audit: Audit,
@@ -235,6 +279,9 @@ impl AsyncRead for Audited {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        if self.resets != self.controls.resets() {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
+        }
         Pin::new(&mut self.stream).poll_read(cx, buf)
     }
 }

@@ -292,6 +292,8 @@ impl World {
         place.up = false;
         self.registry.forget(name);
         self.sim.crash(name);
+        // The kernel of a killed process refuses connections; a host without power stays silent.
+        self.set_refusing(name, !power);
         let how = if power { "power cut" } else { "killed" };
         self.audit.say(format!("{name}: {how}"));
     }
@@ -304,6 +306,13 @@ impl World {
             place.up = true;
             self.audit.say(format!("{name}: starts"));
             self.sim.bounce(name);
+            self.set_refusing(name, false);
+        }
+    }
+
+    fn set_refusing(&self, name: &str, refusing: bool) {
+        for place in self.places.values() {
+            place.controls.set_refused_by(name, refusing);
         }
     }
 
