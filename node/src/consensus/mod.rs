@@ -44,7 +44,7 @@ pub use storage::state::AppliedAt;
 pub use transport::handshake::{FixedSecrets, PeerSecrets};
 pub(crate) use transport::relay::{Relay, RelayHandler, Relayed};
 
-use crate::env::{Env, Fatal, Mono};
+use crate::env::{Env, Fatal, Listener, Mono};
 use fence::Fences;
 use snapshot::transfer::Outgoing;
 use storage::log::{FlushedLog, LogStore};
@@ -111,15 +111,7 @@ impl Consensus {
         state: flower_store::State,
         full_repairs: u64,
     ) -> Result<Self, Fatal> {
-        let listener = env.net.listen(settings.listen).await.map_err(|e| {
-            Fatal::new(format!(
-                "the peer port {} cannot be opened: {e} [setting: FLOWER_PEER_PORT]",
-                settings.listen
-            ))
-        })?;
-        let listening = listener
-            .local_addr()
-            .map_err(|e| Fatal::new(format!("cannot read the peer port's address: {e}")))?;
+        let (listener, listening) = listen(env, settings.listen).await?;
         let log = FlushedLog::new(env, me.member, log);
         log.start_journal(false);
         let state = StateStore::new(env, state, log.clone(), settings.recent_bytes)
@@ -456,6 +448,21 @@ impl Consensus {
         use openraft::async_runtime::watch::WatchReceiver;
         self.0.raft.metrics().borrow_watched().clone()
     }
+}
+
+async fn listen(
+    env: &Env,
+    at: std::net::SocketAddr,
+) -> Result<(Box<dyn Listener>, std::net::SocketAddr), Fatal> {
+    let listener = env.net.listen(at).await.map_err(|e| {
+        Fatal::new(format!(
+            "the peer port {at} cannot be opened: {e} [setting: FLOWER_PEER_PORT]"
+        ))
+    })?;
+    let listening = listener
+        .local_addr()
+        .map_err(|e| Fatal::new(format!("cannot read the peer port's address: {e}")))?;
+    Ok((listener, listening))
 }
 
 /// How long a member is asked where its client API is.

@@ -41,6 +41,11 @@ impl SeedTree {
         Self(hash.finalize().into())
     }
 
+    /// One random number, without the cost of a generator. Use the seed for nothing else.
+    pub(crate) fn into_number(self) -> u64 {
+        u64::from_be_bytes(std::array::from_fn(|at| self.0[at]))
+    }
+
     /// A generator that begins at this seed. Cryptographically strong when the root is.
     pub fn rng(&self) -> StdRng {
         StdRng::from_seed(self.0)

@@ -35,7 +35,7 @@ use crate::{
             query::Queries,
             watch::{self, Watches},
         },
-        write::{Writer, WriterParts, backfill::Builder, prepare, route::Router, unknown},
+        write::{Writer, WriterParts, backfill::Builder, prepare, relay, route::Router, unknown},
     },
     workers::Workers,
 };
@@ -189,7 +189,7 @@ impl Service {
         let answer_bytes = settings.limits.result_bytes + limits::MIB;
         let forwarder = Forwarder::new(env, answer_bytes as usize);
         let router = Router::new(env, consensus, writer, forwarder);
-        crate::partition::write::relay::serve(env, consensus, &router, settings.unread_bytes);
+        relay::serve(env, consensus, &router, metrics, settings.unread_bytes);
         let service = Self {
             env: env.clone(),
             consensus: consensus.clone(),

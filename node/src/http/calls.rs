@@ -16,7 +16,7 @@ use axum::{
 };
 use flower_api::{
     PartitionId, Revision,
-    wire::{Outcome, Problem, code, header},
+    wire::{Problem, code, header},
 };
 use futures::FutureExt;
 use http::{
@@ -318,7 +318,7 @@ fn prepare(front: &Front, parts: Parts, id: &str) -> Result<Call, Box<Problem>> 
 
 fn outcome(answer: &Answer) -> CallOutcome {
     match answer {
-        Err(problem) => told(problem),
+        Err(problem) => CallOutcome::of_problem(problem),
         Ok(response)
             if response
                 .headers()
@@ -334,15 +334,6 @@ fn outcome(answer: &Answer) -> CallOutcome {
             status if status.is_client_error() => CallOutcome::Fault,
             _ => CallOutcome::Failed,
         },
-    }
-}
-
-fn told(problem: &Problem) -> CallOutcome {
-    match problem {
-        p if p.outcome == Outcome::Unknown => CallOutcome::Unknown,
-        p if p.code.starts_with("fault:") => CallOutcome::Fault,
-        p if p.status < 500 => CallOutcome::Refused,
-        _ => CallOutcome::Failed,
     }
 }
 

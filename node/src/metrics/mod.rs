@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use flower_api::report::Report;
+use flower_api::wire::{Outcome, Problem};
 use flower_engine::Cost;
 use prometheus::{
     Encoder, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGaugeVec, Opts,
@@ -55,6 +56,15 @@ impl CallKind {
 }
 
 impl CallOutcome {
+    pub(crate) fn of_problem(problem: &Problem) -> Self {
+        match problem {
+            p if p.outcome == Outcome::Unknown => Self::Unknown,
+            p if p.code.starts_with("fault:") => Self::Fault,
+            p if p.status < 500 => Self::Refused,
+            _ => Self::Failed,
+        }
+    }
+
     const ALL: [Self; 6] = [
         Self::Ok,
         Self::Replayed,

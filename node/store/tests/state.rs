@@ -151,9 +151,15 @@ fn only_a_checkpoint_survives_and_no_file_is_walked() {
     assert_eq!(sim.syncs(), syncs + 2, "quick repair takes two");
     open.state.checkpoint(flushed).unwrap();
     assert_eq!(sim.syncs(), syncs + 2, "nothing new, nothing written");
-    append(&mut open, 30..45);
-    // At most for growing the file, which redb makes durable before it uses the room.
-    assert!(sim.syncs() <= syncs + 3, "applying waits for no disk");
+    for index in 30..45 {
+        let (syncs, bytes) = (sim.syncs(), open.state.stats().file_bytes);
+        append(&mut open, index..index + 1);
+        let grew = open.state.stats().file_bytes > bytes;
+        assert!(
+            grew || sim.syncs() == syncs,
+            "apply syncs only to grow the file"
+        );
+    }
     open.log.flush().unwrap();
     sim.cut_power();
     drop(open);

@@ -6,7 +6,7 @@ use std::{sync::Arc, time::Duration};
 use bytes::Bytes;
 use flower_api::wire::Problem;
 use flower_engine::{
-    receipt::{Fingerprint, Receipt, Scope},
+    receipt::{Ended, Fingerprint, Receipt, Scope},
     sequencer::{Mutation, Reply},
 };
 use serde::{Deserialize, Serialize};
@@ -16,6 +16,7 @@ use super::route::{Origin, Routed, Router};
 use crate::{
     consensus::{Consensus, LeaderInfo, Relay, RelayHandler, Relayed},
     env::Env,
+    metrics::{CallKind, CallOutcome, Metrics},
     net::share::Share,
 };
 
@@ -109,11 +110,18 @@ fn decode(bytes: &[u8]) -> Option<Outcome> {
 }
 
 /// Accepts relayed mutations until the node stops.
-pub(crate) fn serve(env: &Env, consensus: &Consensus, router: &Router, unsent_limit: u64) {
+pub(crate) fn serve(
+    env: &Env,
+    consensus: &Consensus,
+    router: &Router,
+    metrics: &Arc<Metrics>,
+    unsent_limit: u64,
+) {
     let leader = Arc::new(Leader {
         env: env.clone(),
         consensus: consensus.clone(),
         router: router.clone(),
+        metrics: metrics.clone(),
     });
     let handler = Arc::new(RelayHandler {
         unsent_limit,
@@ -134,6 +142,7 @@ struct Leader {
     env: Env,
     consensus: Consensus,
     router: Router,
+    metrics: Arc<Metrics>,
 }
 
 impl Leader {
@@ -154,42 +163,54 @@ impl Leader {
             args: request.args.into(),
             fingerprint: request.fingerprint,
         };
+        let begun = self.env.clock.mono();
         let origin = Origin {
             request_id: request.id.into(),
             authorization: None,
             forwarded: true,
-            deadline: self.env.clock.mono() + request.time_left,
+            deadline: begun + request.time_left,
         };
         let path = format!("/v1/p/{}/m/{}", request.partition, request.name);
         let span = tracing::error_span!("call", request_id = request.id, path);
-        let reply = match self
-            .router
-            .mutate(call, &Share::default(), &origin)
-            .instrument(span)
-            .await
-        {
-            Ok(Routed::Here(reply)) => *reply,
-            Ok(Routed::There(_)) => return None,
-            Err(problem) => {
-                return encode(&Response::Failed(serde_json::to_string(&problem).ok()?));
-            }
-        };
-        let Reply::Mutated {
-            receipt,
-            unkept,
-            replayed,
-            deployment,
-        } = reply
-        else {
-            return None;
-        };
-        encode(&Response::Mutated {
-            receipt: receipt.encode().into(),
-            unkept,
-            replayed,
-            deployment,
-        })
+        let share = Share::default();
+        let routed = self.router.mutate(call, &share, &origin).instrument(span);
+        let (response, outcome) = response(routed.await)?;
+        let seconds = (self.env.clock.mono() - begun).as_secs_f64();
+        self.metrics.call(CallKind::Mutation, outcome, seconds);
+        encode(&response)
     }
+}
+
+fn response(routed: Result<Routed, Box<Problem>>) -> Option<(Response, CallOutcome)> {
+    let reply = match routed {
+        Ok(Routed::Here(reply)) => *reply,
+        Ok(Routed::There(_)) => return None,
+        Err(problem) => {
+            let json = serde_json::to_string(&problem).ok()?;
+            return Some((Response::Failed(json), CallOutcome::of_problem(&problem)));
+        }
+    };
+    let Reply::Mutated {
+        receipt,
+        unkept,
+        replayed,
+        deployment,
+    } = reply
+    else {
+        return None;
+    };
+    let outcome = match receipt.ended {
+        _ if replayed => CallOutcome::Replayed,
+        Ended::Fault(_) => CallOutcome::Fault,
+        Ended::Result(_) | Ended::ResultNotKept => CallOutcome::Ok,
+    };
+    let response = Response::Mutated {
+        receipt: receipt.encode().into(),
+        unkept,
+        replayed,
+        deployment,
+    };
+    Some((response, outcome))
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{Stamp, ViewError};
-use rand::RngCore;
 
 use crate::env::{Env, Fatal, Tasks};
 
@@ -16,7 +15,7 @@ pub(crate) fn read_stamp(env: &Env, what: &str, revision: Revision) -> Stamp {
     Stamp {
         now_ms: env.clock.wall_ms(),
         revision,
-        seed: seeds.rng().next_u64(),
+        seed: seeds.into_number(),
     }
 }
 
