@@ -49,6 +49,8 @@ export const t: {
   time(): Type<number>;
   /** Any JSON. */
   json(): Type<any>;
+  /** The lease of a claimed queue message. */
+  lease(): Type<Lease>;
   /** One of the given strings. */
   oneOf<const Values extends readonly string[]>(...values: Values): Type<Values[number]>;
   /** An array of at most `max` items. */
@@ -311,6 +313,105 @@ export function mutation<A extends Fields = {}, R = unknown>(
   handler: (tx: Tx, args: ObjectOf<A>) => R,
 ): Declared<"mutation", ObjectOf<A>, R>;
 export function mutation<R>(handler: (tx: Tx, args: any) => R): Declared<"mutation", any, R>;
+
+/** How failed timers, cron runs and messages are retried. */
+export interface RetryOptions {
+  /** Attempts before the job is marked as failed; 10 by default. */
+  attempts?: number;
+  /** Delay before the second attempt; 1,000 by default. It doubles each time, up to an hour. */
+  backoffMs?: number;
+}
+
+/** When a job is due (now by default), and a key that is unique within its timer or queue. */
+export type JobOptions = { key?: string } & (
+  | { afterMs?: number; at?: never }
+  | { at?: number; afterMs?: never }
+);
+
+/** A stored timer or message. Times are milliseconds since 1970. */
+export interface Job<Payload> {
+  id: string;
+  key: string | null;
+  payload: Payload;
+  createdAt: number;
+  /** When it runs or can next be claimed; null once it has used all its attempts. */
+  dueAt: number | null;
+  attempts: number;
+  /** The token of the latest lease, unless it was released. */
+  token: number | null;
+  error: string | null;
+}
+
+/** Access to timers or messages by key or id. */
+export interface Jobs<Payload> {
+  readonly name: string;
+  get(db: Db | Tx, keyOrId: string): Job<Payload> | null;
+  /** Deletes the job and returns whether it existed. */
+  cancel(tx: Tx, keyOrId: string): boolean;
+}
+
+/** A declared timer. */
+export interface Timer<Args> extends Jobs<Args> {
+  /** Schedules the handler, replacing any timer with the same key. Returns the timer's id. */
+  set(tx: Tx, args: Args, options?: JobOptions): string;
+}
+
+/** Declares a mutation that runs later. Its effects commit exactly once. */
+export function timer<A extends Fields = Record<never, never>>(
+  name: string,
+  options: { args?: A } & RetryOptions,
+  handler: (tx: Tx, args: ObjectOf<A>) => void,
+): Timer<ObjectOf<A>>;
+
+/** Declares a mutation that runs on a schedule: `[second] minute hour day month weekday`. */
+export function cron(
+  name: string,
+  options: { schedule: string; timeZone?: string } & RetryOptions,
+  handler: (tx: Tx, run: { scheduledAt: number }) => void,
+): { readonly name: string };
+
+/** The right to process a message. Each claim of a message has a higher token than the last. */
+export interface Lease {
+  id: string;
+  token: number;
+}
+
+/** A claimed queue message. */
+export interface Message<Body = unknown> {
+  /** The same for every delivery of the message. */
+  id: string;
+  key: string | null;
+  body: Body;
+  /** 1 for the first delivery. */
+  attempt: number;
+  lease: Lease;
+  /** When the lease expires unless it is extended, in milliseconds since 1970. */
+  expiresAt: number;
+}
+
+/** A declared queue. Using a stale lease rejects the whole mutation with `stale-lease`. */
+export interface Queue<Body> extends Jobs<Body> {
+  /** Adds a message, unless the queue holds one with the same key. Returns the message's id. */
+  send(tx: Tx, body: Body, options?: JobOptions): string;
+  /** Leases up to `max` available messages; 1 by default. */
+  claim(tx: Tx, options?: { max?: number; leaseMs?: number }): Message<Body>[];
+  /** Makes the lease last at least `leaseMs` from now, and returns its expiry. */
+  extend(tx: Tx, lease: Lease, options?: { leaseMs?: number }): number;
+  /** Ends the attempt. The message is delivered again after `afterMs`, or after the backoff. */
+  release(tx: Tx, lease: Lease, options?: { afterMs?: number; error?: string }): void;
+  /** Deletes the message and returns its body. */
+  ack(tx: Tx, lease: Lease): Body;
+  /** The message that is due first. */
+  next(db: Db | Tx): { id: string; dueAt: number; attempts: number } | null;
+  /** Type information for `connect<typeof app>`. It does not exist at run time. */
+  readonly "~types"?: { kind: "queue"; args: Body; result: null };
+}
+
+/** Declares a queue. Export it to let clients process its messages with `work()`. */
+export function queue<B extends Fields = Record<never, never>>(
+  name: string,
+  options?: { body?: B; leaseMs?: number } & RetryOptions,
+): Queue<ObjectOf<B>>;
 
 /** An application error declared in `errors`. Clients receive the code `fault:<code>`. */
 export interface Fault extends Error {

@@ -1,10 +1,13 @@
 // The module `@flower/sdk`: declarations only. The node reads them when it loads a bundle;
 // nothing here touches data.
 
+import { jobDeclarations, LEASE } from "./jobs.js";
+
 const KIND = Symbol.for("flower.kind");
 const declaredTables = [];
 const declaredValues = [];
 const declaredFunctions = [];
+const declaredJobs = [];
 // Ignored arguments and options. They fail a new deployment, but a stored bundle still loads.
 const problems = [];
 let sealed = false;
@@ -130,6 +133,7 @@ export const t = Object.freeze({
   bool: checked("t.bool()", () => given({ type: "bool" })),
   time: checked("t.time()", () => given({ type: "time" })),
   json: checked("t.json()", () => given({ type: "json" }), "use t.record() or t.list() to declare a shape"),
+  lease: checked("t.lease()", () => new Type(LEASE)),
   oneOf,
   list: checked("t.list(item, max)", listOf),
   record: checked("t.record(fields)", recordOf),
@@ -260,6 +264,19 @@ export function mutation(definition, handler) {
   return declareFunction("mutation", definition, handler);
 }
 
+/** Declare timers, cron schedules and queues. */
+export const { timer, cron, queue } = jobDeclarations({
+  refuseUnknown,
+  payloadOf(fields = {}, where) {
+    if (fields instanceof Type) throw new TypeError(`${where} must be an object of types, as in { data: t.json() }`);
+    return { type: "record", fields: fieldsOf(fields, where) };
+  },
+  register(job, where) {
+    if (sealed) throw new TypeError(`${where} must be declared at the top level of the module`);
+    declaredJobs.push(job);
+  },
+});
+
 class Fault extends Error {
   constructor(code, { data, message } = {}) {
     super(message ?? code);
@@ -296,6 +313,7 @@ export function declared() {
     tables: declaredTables,
     values: declaredValues,
     functions: declaredFunctions,
+    jobs: declaredJobs,
     problems,
   };
 }

@@ -59,6 +59,14 @@ pub mod path {
     pub const COMPACT: &str = "/v1/admin/compact";
     /// Changes the node's snapshot bandwidth limit.
     pub const TUNE: &str = "/v1/admin/tune";
+    /// Summarizes all timers, cron schedules and queues (`GET`).
+    pub const JOBS: &str = "/v1/admin/jobs";
+    /// Lists timers or messages.
+    pub const JOBS_LIST: &str = "/v1/admin/jobs/list";
+    /// Deletes timers or messages.
+    pub const JOBS_CANCEL: &str = "/v1/admin/jobs/cancel";
+    /// Makes timers or messages due now.
+    pub const JOBS_RETRY: &str = "/v1/admin/jobs/retry";
     /// preStop: hand over leadership, turn unready, say when it is safe to stop.
     pub const PREPARE_STOP: &str = "/v1/admin/prepare-stop";
 }
@@ -273,6 +281,8 @@ pub mod code {
     pub const IMPORT_POSITION: &str = "import-position";
     /// The deployment is accepted and is being built; deploy the same again to wait for it.
     pub const BUILDING: &str = "building";
+    /// The request needs a feature level that not every member has confirmed.
+    pub const UPGRADE_REQUIRED: &str = "upgrade-required";
     /// The application is owned by a ConfigMap.
     pub const APP_MANAGED: &str = "app-managed";
 }

@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::{features::FeatureLevel, jobs::Declaration};
+
 /// The declarations of a bundle.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -16,6 +18,19 @@ pub struct Manifest {
     pub derived: BTreeMap<String, Derived>,
     /// Functions by name.
     pub functions: BTreeMap<String, Function>,
+    /// Timers, cron schedules and queues by name. Their hidden tables are in `tables`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub jobs: BTreeMap<String, Declaration>,
+}
+
+impl Manifest {
+    /// The feature level that a group needs to run the bundle.
+    pub fn feature_level(&self) -> FeatureLevel {
+        match self.jobs.is_empty() {
+            true => FeatureLevel::BASE,
+            false => FeatureLevel::JOBS,
+        }
+    }
 }
 
 /// A table.

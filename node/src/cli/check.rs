@@ -7,7 +7,7 @@ use flower_api::manifest::Manifest;
 use flower_engine::{
     Deployment, Isolate,
     deploy::{Difference, Impact, compare},
-    js,
+    jobs, js,
     lint::{self, Found},
 };
 use serde::Serialize;
@@ -145,7 +145,8 @@ fn print(report: &Report) {
         true => "none".to_owned(),
         false => names.into_iter().cloned().collect::<Vec<_>>().join(", "),
     };
-    for (name, table) in &report.manifest.tables {
+    let tables = report.manifest.tables.iter();
+    for (name, table) in tables.filter(|(name, _)| !jobs::is_hidden(name)) {
         print::line(format_args!(
             "  table {name}, indexes: {}",
             names(table.indexes.keys().collect())
@@ -159,6 +160,9 @@ fn print(report: &Report) {
         "  functions: {}",
         names(report.manifest.functions.keys().collect())
     ));
+    for (name, declaration) in &report.manifest.jobs {
+        print::line(format_args!("  {} {name}", declaration.kind));
+    }
     print_found(&report.found);
     if let Some(against) = &report.against {
         print_against(against, &report.hash);

@@ -12,6 +12,7 @@ pub(crate) mod text;
 use std::{path::PathBuf, process::ExitCode};
 
 use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
+use flower_api::jobs::Kind;
 
 use crate::config::SETTINGS;
 
@@ -27,6 +28,7 @@ mod failure;
 mod footprint;
 mod fork;
 mod import;
+mod jobs;
 pub(crate) mod print;
 mod progress;
 mod recover;
@@ -92,6 +94,10 @@ enum Command {
     /// Show the dependencies of a derived value, or the reads and resource use of a query.
     #[command(subcommand)]
     Explain(explain::Explain),
+    /// Show timers and cron schedules, or list, cancel and retry their jobs.
+    Timers(jobs::JobsArgs),
+    /// Show queues, or list, cancel and retry their messages.
+    Queues(jobs::JobsArgs),
     /// Export the application, rows and receipts at a single revision.
     Export(export::ExportArgs),
     /// Import an export into an empty database, or resume an interrupted import.
@@ -182,6 +188,8 @@ pub fn run() -> ExitCode {
         Command::Watch(args) => block_on(watch::watch(args, output)),
         Command::Bench(args) => bench::bench(args, output),
         Command::Explain(what) => block_on(explain::explain(what, output)),
+        Command::Timers(args) => block_on(jobs::jobs(Kind::Timer, args, output)),
+        Command::Queues(args) => block_on(jobs::jobs(Kind::Queue, args, output)),
         Command::Export(args) => block_on(export::export(args, output)),
         Command::Import(args) => block_on(import::import(args, output)),
         Command::Status(args) => block_on(status::status(args.at, output)),

@@ -236,6 +236,11 @@ impl Consensus {
         self.0.state.applied()
     }
 
+    /// The index of the latest entry that may change the deployment, sent before it is applied.
+    pub(crate) fn deployments(&self) -> watch::Receiver<u64> {
+        self.0.state.deployments()
+    }
+
     /// The newest view. Hold it for one call only, or see [`Consensus::hold`].
     pub fn view(&self) -> Arc<StateView> {
         self.0.state.view()

@@ -103,7 +103,7 @@ impl Service {
             managed_by: call.managed_by,
             seen: call.fence.deployment,
         };
-        match self.router.lead(work, deadline).await? {
+        match self.lead_gated(work, deadline).await? {
             Reply::Deployed {
                 hash,
                 changed,

@@ -64,7 +64,7 @@ impl Service {
         let now = self.env.clock.mono();
         let enough = now + (deadline - now) / 2;
         loop {
-            match self.router.lead(work.clone(), deadline).await? {
+            match self.lead_gated(work.clone(), deadline).await? {
                 // A part of its roots is evaluated; the rest follows.
                 Reply::Imported(part)
                     if !part.finished

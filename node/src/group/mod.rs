@@ -3,5 +3,7 @@
 pub mod deploy;
 pub mod explain;
 pub mod export;
+mod features;
 pub mod import;
+mod jobs;
 pub mod service;

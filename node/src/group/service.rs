@@ -35,7 +35,10 @@ use crate::{
             query::Queries,
             watch::{self, Watches},
         },
-        write::{Writer, WriterParts, backfill::Builder, prepare, relay, route::Router, unknown},
+        write::{
+            Writer, WriterParts, backfill::Builder, prepare, relay, route::Router,
+            scheduler::Scheduler, unknown,
+        },
     },
     workers::Workers,
 };
@@ -190,6 +193,14 @@ impl Service {
         let forwarder = Forwarder::new(env, answer_bytes as usize);
         let router = Router::new(env, consensus, writer, forwarder);
         relay::serve(env, consensus, &router, metrics, settings.unread_bytes);
+        Scheduler {
+            env: env.clone(),
+            consensus: consensus.clone(),
+            router: router.clone(),
+            metrics: metrics.clone(),
+            queue: settings.queue,
+        }
+        .start();
         let service = Self {
             env: env.clone(),
             consensus: consensus.clone(),
@@ -428,6 +439,10 @@ impl Service {
             apply_lag_seconds: None,
             view_oldest_age_seconds: Some(self.consensus.oldest_view_ms() as f64 / 1_000.0),
             oom_kills: self.meter.oom_kills(),
+            feature_level: Some(self.consensus.me().feature_level().0.into()),
+            jobs: self
+                .job_summaries(&*self.consensus.view())
+                .unwrap_or_default(),
         }
     }
 

@@ -24,7 +24,7 @@ use super::{
     Front, Stage, Verdict,
     auth::Api,
     body::{self, Bound},
-    capacity, explain, exports, fork,
+    capacity, explain, exports, fork, jobs,
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{env::Mono, group::service::Service, partition::write::route::Origin};
@@ -67,6 +67,10 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::CATCH_UP, post(capacity::catch_up))
         .route(path::COMPACT, post(capacity::compact))
         .route(path::TUNE, post(capacity::tune))
+        .route(path::JOBS, get(jobs::summaries))
+        .route(path::JOBS_LIST, post(jobs::list))
+        .route(path::JOBS_CANCEL, post(jobs::cancel))
+        .route(path::JOBS_RETRY, post(jobs::retry))
         .route(path::FORK, post(fork::fork))
         .route(path::PREPARE_STOP, post(prepare_stop))
         .fallback(nothing)

@@ -15,6 +15,7 @@ mod fork;
 mod guests;
 mod head_timer;
 mod health;
+mod jobs;
 mod mutation;
 mod names;
 mod pages;

@@ -15,6 +15,7 @@ use prometheus::{
 mod observed;
 mod scrape;
 mod table;
+mod timers;
 
 pub use observed::{CacheUse, FileUse, Observed, WatchStats};
 pub use table::{Kind, METRICS, Metric};
@@ -98,6 +99,7 @@ pub enum Direction {
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
+    pub(crate) timers: timers::TimerMetrics,
     /// Indexed by kind and outcome.
     calls: [[IntCounter; 6]; 2],
     call_seconds: [Histogram; 2],
@@ -136,6 +138,7 @@ impl Metrics {
         };
         let durations = histograms(&registry, "flower_call_duration_seconds", &seconds(0.000_5));
         Self {
+            timers: timers::TimerMetrics::new(&registry),
             calls: CallKind::ALL.map(calls),
             call_seconds: CallKind::ALL.map(|kind| durations.with_label_values(&[kind.label()])),
             batch_mutations: histogram(&registry, "flower_batch_mutations", &doubling(1.0, 11)),

@@ -72,6 +72,8 @@ pub(super) fn gather(report: &Report, observed: &Observed) -> Vec<MetricFamily> 
     memory(&mut scrape, report, observed);
     stored(&mut scrape, report, observed);
     capacity(&mut scrape, report);
+    jobs(&mut scrape, observed);
+    scrape.known("flower_feature_level", observed.feature_level);
     let build = report.deployment.as_ref().and_then(|d| d.build.as_ref());
     let (done, total) = build.map_or((0, 0), |build| (build.done, build.total));
     scrape.number("flower_build_rows", done);
@@ -83,6 +85,20 @@ pub(super) fn gather(report: &Report, observed: &Observed) -> Vec<MetricFamily> 
         scrape.set("flower_view_oldest_age_seconds", &[], seconds);
     }
     scrape.0.into_values().collect()
+}
+
+fn jobs(scrape: &mut Scrape, observed: &Observed) {
+    for summary in &observed.jobs {
+        let (count, age) = match summary.declaration.kind {
+            flower_api::jobs::Kind::Queue => {
+                ("flower_queue_messages", "flower_queue_oldest_age_seconds")
+            }
+            _ => ("flower_timers", "flower_timer_overdue_seconds"),
+        };
+        scrape.set(count, &[&summary.name, "pending"], summary.pending as f64);
+        scrape.set(count, &[&summary.name, "failed"], summary.failed as f64);
+        scrape.set(age, &[&summary.name], summary.overdue_ms as f64 / 1_000.0);
+    }
 }
 
 fn capacity(scrape: &mut Scrape, report: &Report) {

@@ -378,6 +378,41 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Rows and cells to process in the current build, estimated at its start.",
     ),
+    gauge(
+        "flower_feature_level",
+        &[],
+        "Feature level that a release must support to use this node's data.",
+    ),
+    gauge(
+        "flower_timers",
+        &["timer", "state"],
+        "Timers and cron runs that are pending or have failed.",
+    ),
+    gauge(
+        "flower_timer_overdue_seconds",
+        &["timer"],
+        "Time since the earliest pending timer was due; 0 if none is due.",
+    ),
+    counter(
+        "flower_timer_runs_total",
+        &["outcome"],
+        "Timer and cron handlers run by this node as the leader.",
+    ),
+    histogram(
+        "flower_timer_lateness_seconds",
+        &[],
+        "Time from a timer's due time to the commit of its handler.",
+    ),
+    gauge(
+        "flower_queue_messages",
+        &["queue", "state"],
+        "Messages that are pending (including delayed and leased) or have failed.",
+    ),
+    gauge(
+        "flower_queue_oldest_age_seconds",
+        &["queue"],
+        "Longest time that an available message has waited for a worker.",
+    ),
     counter(
         "flower_images_sent_total",
         &[],

@@ -146,7 +146,17 @@ fn observed() -> Observed {
         apply_lag_seconds: Some(0.5),
         view_oldest_age_seconds: Some(0.25),
         oom_kills: Some(0),
+        feature_level: Some(1),
+        jobs: ["timer", "queue"].map(job_summary).into(),
     }
+}
+
+fn job_summary(kind: &str) -> flower_api::jobs::Summary {
+    let summary = serde_json::json!({
+        "name": "n", "kind": kind, "attempts": 1, "backoffMs": 1,
+        "pending": 2, "failed": 1, "overdueMs": 500,
+    });
+    serde_json::from_value(summary).unwrap()
 }
 
 fn full() -> String {

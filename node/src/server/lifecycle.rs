@@ -206,6 +206,7 @@ async fn start(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Cons
         replayable,
         "the data directory is open"
     );
+    let level = identity.feature_level();
     let me = Me::new(
         identity.member,
         identity.group,
@@ -215,6 +216,7 @@ async fn start(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Cons
         settings.client_address.clone(),
         persist(env, dir),
     );
+    me.load_feature_level(level);
     me.load_compaction(identity.compaction.unwrap_or_default());
     let settings = settings.consensus.clone();
     let consensus = Consensus::open(env, settings, me, log, state, full_repairs).await?;
@@ -232,6 +234,7 @@ fn persist(env: &Env, dir: DataDir) -> Persist {
                 Note::Adopted(cluster, recovery) => dir.lock().adopt(&cluster, recovery),
                 Note::Admitted => Ok(dir.lock().admit()?),
                 Note::Outlived(by) => Ok(dir.lock().outlived(by)?),
+                Note::FeatureLevel(level) => Ok(dir.lock().raise_feature_level(level)?),
                 Note::Compact => Ok(dir.lock().schedule_compaction()?),
                 Note::WentBack(index) => Ok(dir.lock().went_back(index)?),
             };

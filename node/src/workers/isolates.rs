@@ -11,6 +11,7 @@ use flower_engine::{
     ReadSet, Stamp, View, ViewError,
     deploy::{self, ActiveCache, PageTask},
     import::Roots,
+    jobs::{Due, Executed},
     js,
 };
 use parking_lot::Mutex;
@@ -61,6 +62,8 @@ pub struct Isolates {
     pub(super) desk: Arc<Desk>,
     clock: Arc<dyn Clock>,
     pub(crate) active: ActiveCache,
+    /// The leader's clock when the current command was admitted.
+    pub(crate) wall_ms: u64,
     /// With the revision that made the bundle active: one that comes back reads and writes
     /// other indexes and cells than it did before.
     kept: Option<(String, Revision, Isolate)>,
@@ -93,6 +96,7 @@ impl Isolates {
             desk,
             clock,
             active: ActiveCache::default(),
+            wall_ms: 0,
             kept: None,
             building: None,
             cost: None,
@@ -126,6 +130,19 @@ impl Isolates {
         self.cost = evaluated.as_ref().ok().map(|done| done.cost);
         self.desk.note(&evaluated, deadline);
         evaluated
+    }
+
+    /// Runs a due timer; see [`Isolate::fire`].
+    pub(crate) fn fire(
+        &mut self,
+        hash: &str,
+        due: &Due,
+        view: Arc<dyn View>,
+        stamp: Stamp,
+        deadline: &Deadline,
+    ) -> Result<Executed, CallError> {
+        *self.desk.bundle.lock() = Some(hash.to_owned());
+        self.isolate(&*view, hash)?.fire(due, view, stamp, deadline)
     }
 
     /// What the last evaluation used, when it ended well; taken.
@@ -271,7 +288,10 @@ impl Isolates {
             self.kept = Some((hash.to_owned(), since, isolate));
         }
         match &mut self.kept {
-            Some((.., isolate)) => Ok(isolate),
+            Some((.., isolate)) => {
+                isolate.set_wall_clock(self.wall_ms);
+                Ok(isolate)
+            }
             None => Err(CallError::Storage(ViewError(
                 "no JavaScript isolate is available".into(),
             ))),

@@ -9,7 +9,9 @@ use std::{
     sync::Arc,
 };
 
-use flower_api::{ClusterId, GroupId, MemberId, capacity::Compaction, report::Recovery};
+use flower_api::{
+    ClusterId, GroupId, MemberId, capacity::Compaction, features::FeatureLevel, report::Recovery,
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -22,8 +24,10 @@ use crate::{
 };
 
 const FILE: FileName = FileName::Identity;
-/// Format of `identity.json`.
+/// Format of `identity.json` at feature level 0. Each level adds one, so that a release without
+/// that level refuses to open the directory.
 const FORMAT: u64 = 1;
+const NEWEST_FORMAT: u64 = FORMAT + FeatureLevel::SUPPORTED.0 as u64;
 
 /// Who the directory is; `identity.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,6 +66,13 @@ pub struct Identity {
     /// The scheduled and the latest compaction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compaction: Option<Compaction>,
+}
+
+impl Identity {
+    /// The feature level that a release must support to open the directory.
+    pub fn feature_level(&self) -> FeatureLevel {
+        FeatureLevel(self.format.saturating_sub(FORMAT) as u16)
+    }
 }
 
 /// What is wrong with a member whose log went back behind what it had told to have.
@@ -415,6 +426,17 @@ impl DataDir {
         })
     }
 
+    /// Durably locks out releases that do not support `level`. Never lowers the level.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    pub fn raise_feature_level(&mut self, level: FeatureLevel) -> Result<(), Fatal> {
+        self.replace(Identity {
+            format: self.identity.format.max(FORMAT + u64::from(level.0)),
+            ..self.identity.clone()
+        })
+    }
+
     /// Durably records the peer address at which the directory is in use.
     ///
     /// # Errors
@@ -575,13 +597,13 @@ fn read_identity(disk: &dyn Disk) -> Result<Option<Identity>, OpenError> {
         serde_json::from_slice(&bytes).map_err(|e| OpenError::damaged(FILE, e))?;
     let format = json.get("format").and_then(serde_json::Value::as_u64);
     match format {
-        Some(FORMAT) => serde_json::from_value(json)
+        Some(FORMAT..=NEWEST_FORMAT) => serde_json::from_value(json)
             .map(Some)
             .map_err(|e| OpenError::damaged(FILE, e)),
         Some(found) => Err(OpenError::UnknownFormat {
             file: FILE,
             found,
-            known: FORMAT,
+            known: NEWEST_FORMAT,
         }),
         None => Err(OpenError::damaged(FILE, "it has no format version")),
     }

@@ -135,11 +135,11 @@ fn unknown_formats_are_refused_and_left_untouched() {
     let text = String::from_utf8(sim.contents(FileName::Identity).unwrap()).unwrap();
     sim.overwrite(
         FileName::Identity,
-        text.replace("\"format\": 1", "\"format\": 2").into_bytes(),
+        text.replace("\"format\": 1", "\"format\": 99").into_bytes(),
     );
     let refused = open(&disk).err().unwrap();
     assert!(
-        matches!(refused, OpenError::UnknownFormat { found: 2, .. }),
+        matches!(refused, OpenError::UnknownFormat { found: 99, .. }),
         "{refused}"
     );
 }

@@ -186,6 +186,7 @@ pub fn write(
             Line::Row(row) => {
                 let bad = |why| ImportError::Bad(format!("row {} of {}: {why}", row.id, row.table));
                 write_row(view, deployment, mark.revision, row, &mut patch)?.map_err(bad)?;
+                crate::jobs::counts::import(view, row, &mut patch)?;
                 mark.written.rows += 1;
             }
             Line::Receipt(line) => {

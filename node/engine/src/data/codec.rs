@@ -26,7 +26,8 @@ pub fn push(out: &mut Vec<u8>, value: &Value) -> bool {
     true
 }
 
-fn push_number(out: &mut Vec<u8>, number: f64) {
+/// Appends a number.
+pub fn push_number(out: &mut Vec<u8>, number: f64) {
     out.push(NUMBER);
     // -0 and 0 are equal in JavaScript, so they share a place.
     let bits = if number == 0.0 { 0 } else { number.to_bits() };

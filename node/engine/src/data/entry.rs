@@ -27,6 +27,13 @@ pub enum EntryKind {
     Import,
 }
 
+impl EntryKind {
+    /// Whether such an entry can change the active deployment.
+    pub fn may_deploy(self) -> bool {
+        matches!(self, Self::Deploy | Self::Import)
+    }
+}
+
 /// A log entry's payload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {

@@ -91,6 +91,12 @@ pub mod meta {
     /// How far an import is that is under way: JSON of the engine's import module. While it is
     /// there, mutations and deployments are refused.
     pub const IMPORTING: &[u8] = b"importing";
+    /// The feature level that all members have confirmed: u64, big endian. Absent at level 0.
+    pub const FEATURE_LEVEL: &[u8] = b"feature_level";
+    /// Prefix of job counters, followed by the table, NUL and a shard number.
+    pub const JOB_COUNTS: &[u8] = b"jobs\0";
+    /// Prefix of the next run of a cron schedule, followed by its name.
+    pub const CRON: &[u8] = b"cron\0";
     /// Checksum of the export that was imported last.
     pub const IMPORTED: &[u8] = b"imported";
 }

@@ -51,10 +51,10 @@ impl Fitting {
         if errors.0.is_empty() {
             return None;
         }
-        let (table, what) = (&self.table, &self.what);
+        let (table, what) = (crate::jobs::schema::label(&self.table), &self.what);
         let errors: String = errors.text().chars().take(MISFIT_CHARS).collect();
         Some(format!(
-            "table {table} has rows that do not match the new schema: the deployment {what}; \
+            "{table} has rows that do not match the new schema: the deployment {what}; \
              row {id}: {errors}. First deploy a version that accepts both old and new rows (an \
              optional field or a wider type), update or delete the old rows, then deploy this \
              version again"

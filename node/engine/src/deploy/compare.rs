@@ -5,6 +5,7 @@ use flower_api::manifest::{Derived, FieldType, Function, Manifest, Materialize};
 use serde::Serialize;
 
 use super::diff::{Change, declaration, diff, widens};
+use crate::jobs::schema::{self, is_hidden, label};
 
 /// What a difference asks of whoever deploys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -51,6 +52,9 @@ pub fn compare(before: &Manifest, after: &Manifest) -> Vec<Difference> {
         }
     }
     derived(before, after, &mut out);
+    for what in schema::changes(before, after) {
+        push(&mut out, Impact::Safe, what);
+    }
     out.sort_by_key(|difference| std::cmp::Reverse(difference.impact));
     out
 }
@@ -83,8 +87,9 @@ fn push(out: &mut Vec<Difference>, impact: Impact, what: String) {
 fn of_data(change: Change) -> Option<Difference> {
     let (impact, what) = match change {
         Change::Code(_) => return None,
-        Change::AddTable(table) => (Impact::Safe, format!("adds table {table}")),
-        Change::Fits { table, what } => (Impact::Safe, format!("table {table}: {what}")),
+        Change::AddIndex { table, .. } if is_hidden(&table) => return None,
+        Change::AddTable(table) => (Impact::Safe, format!("adds {}", label(&table))),
+        Change::Fits { table, what } => (Impact::Safe, format!("{}: {what}", label(&table))),
         Change::DropIndex { table, index } => {
             (Impact::Safe, format!("drops index {table}.{index}"))
         }
@@ -92,8 +97,8 @@ fn of_data(change: Change) -> Option<Difference> {
             Impact::NeedsBuild,
             format!("adds index {table}.{index} on {}", on.join(", ")),
         ),
-        Change::Breaks { table, what } => (Impact::LosesData, format!("table {table}: {what}")),
-        Change::DropTable(table) => (Impact::LosesData, format!("drops table {table}")),
+        Change::Breaks { table, what } => (Impact::LosesData, format!("{}: {what}", label(&table))),
+        Change::DropTable(table) => (Impact::LosesData, format!("drops {}", label(&table))),
     };
     Some(Difference { impact, what })
 }

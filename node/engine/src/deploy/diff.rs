@@ -215,5 +215,10 @@ pub(super) fn diff(old: &Manifest, new: &Manifest) -> Vec<Change> {
     }
     derived(old, new, &mut out);
     code(old, new, &mut out);
+    out.extend(
+        crate::jobs::schema::changes(old, new)
+            .into_iter()
+            .map(Change::Code),
+    );
     out
 }

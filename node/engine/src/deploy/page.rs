@@ -126,7 +126,7 @@ pub fn page(
         let over: Arc<dyn View> = Arc::new(Overlay::new(view.clone(), vec![made]));
         let task = PageTask {
             build: build.clone(),
-            deployment,
+            deployment: deployment.clone(),
             running: running.clone(),
             view: over,
             rows,
@@ -153,7 +153,7 @@ pub fn page(
             end: PageEnd::Going,
         }));
     }
-    finish(&**view, patch, build, &running, revision).map(Some)
+    finish(&**view, patch, build, &running, &deployment, revision).map(Some)
 }
 
 /// Whether there is nothing but indexes to build.
@@ -171,6 +171,7 @@ fn finish(
     mut patch: PatchBuilder,
     build: Build,
     running: &Deployment,
+    next: &Deployment,
     revision: Revision,
 ) -> Result<Page, PageError> {
     let tried = |table: &String| build.fitting.iter().any(|fitting| fitting.table == *table);
@@ -182,7 +183,7 @@ fn finish(
         }
     }
     patch.delete(Space::Meta, meta::BUILD);
-    plan::replace(&mut patch, Some(running), &build.hash);
+    plan::replace(&mut patch, Some(running), &build.hash, &next.manifest);
     let (hash, by) = (build.hash.clone(), build.managed_by.clone());
     plan::activate(&mut patch, hash, revision, by);
     Ok(Page {

@@ -25,6 +25,7 @@ use crate::{
     },
     derived::Generation,
     error::ViewError,
+    jobs::schema::{self, is_hidden, label},
 };
 
 /// Rows that are looked at at once for whether they fit, of all tables; a build looks at the rest.
@@ -91,7 +92,7 @@ pub(super) fn plan(
     let bundle = stored::encode_bundle(revision, source, manifest, names, planner.generation);
     patch.put(Space::Deploy, hash.clone().into_bytes(), bundle);
     if steps.is_empty() {
-        replace(&mut patch, before.as_deref(), &hash);
+        replace(&mut patch, before.as_deref(), &hash, manifest);
         activate(&mut patch, hash.clone(), revision, managed_by);
         return Ok(done(patch, hash, planner.changes, true));
     }
@@ -135,8 +136,14 @@ pub(super) fn activate(
 }
 
 /// Removes the bundle that ran; what it kept is left to the sweep.
-pub(super) fn replace(patch: &mut PatchBuilder, before: Option<&Deployment>, hash: &str) {
+pub(super) fn replace(
+    patch: &mut PatchBuilder,
+    before: Option<&Deployment>,
+    hash: &str,
+    after: &Manifest,
+) {
     let Some(before) = before else { return };
+    schema::retire(patch, &before.manifest, after);
     if before.hash != hash {
         patch.delete(Space::Deploy, before.hash.clone().into_bytes());
     }
@@ -230,18 +237,19 @@ impl<'a> Planner<'a> {
     fn weigh(&mut self, change: Change) -> Result<(), ViewError> {
         match change {
             Change::Code(what) => self.changes.push(what),
-            Change::AddTable(table) => self.changes.push(format!("adds table {table}")),
-            Change::Fits { table, what } => self.changes.push(format!("table {table}: {what}")),
+            Change::AddTable(table) => self.changes.push(format!("adds {}", label(&table))),
+            Change::Fits { table, what } => self.changes.push(format!("{}: {what}", label(&table))),
             Change::DropTable(table) => {
                 let why = "only an empty table can be dropped; delete its rows first";
                 if self.must_be_empty(&table, why)? {
-                    self.changes.push(format!("drops the empty table {table}"));
+                    self.changes
+                        .push(format!("drops the empty {}", label(&table)));
                     self.names
                         .retain(|name, _| !name.starts_with(&format!("{table}.")));
                 }
             }
             Change::Breaks { table, what } => {
-                self.changes.push(format!("table {table}: {what}"));
+                self.changes.push(format!("{}: {what}", label(&table)));
                 self.must_fit(table, what);
             }
             Change::DropIndex { table, index } => {
@@ -322,9 +330,11 @@ impl<'a> Planner<'a> {
         let rows = self.rows_of(&table)?;
         let about = walk::shown(rows);
         let what = on.join(", ");
-        self.changes.push(format!(
-            "adds index {table}.{index} on {what} ({about} rows)"
-        ));
+        if !is_hidden(&table) {
+            self.changes.push(format!(
+                "adds index {table}.{index} on {what} ({about} rows)"
+            ));
+        }
         self.indexes.push(NewIndex {
             table,
             physical,
@@ -406,5 +416,12 @@ impl<'a> Planner<'a> {
 
 /// Why rows stand in the way.
 pub(super) fn not_empty(table: &str, rows: u64, why: &str) -> String {
+    if let Some((kind, name)) = schema::owner(table) {
+        return format!(
+            "{kind} {name} cannot be removed while it has pending or failed jobs ({}); let them \
+             finish, or run `flower {kind}s cancel {name} --all`",
+            walk::shown(rows)
+        );
+    }
     format!("table {table} has {} rows: {why}", walk::shown(rows))
 }

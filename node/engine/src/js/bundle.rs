@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
+    jobs::{Declaration, MAX_DECLARATIONS},
     limits,
     manifest::{Derived, FieldType, Function, Index, Manifest, Materialize, Table},
 };
@@ -24,6 +25,7 @@ struct Described {
     tables: Vec<(String, Table)>,
     derived: Vec<(String, Derived)>,
     functions: Vec<(String, Function)>,
+    jobs: Vec<(String, Declaration, FieldType)>,
     problems: Vec<String>,
     /// Arguments and options in declarations that have no effect.
     ignored: Vec<String>,
@@ -63,10 +65,31 @@ pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, Bund
     }
     manifest.functions = described.functions.into_iter().collect::<BTreeMap<_, _>>();
     check(&manifest, &mut problems);
+    add_jobs(&mut manifest, described.jobs, &mut problems);
     if problems.is_empty() {
         Ok(manifest)
     } else {
         Err(BundleError { problems })
+    }
+}
+
+/// Runs after [`check`], because hidden tables have reserved names and a limit of their own.
+fn add_jobs(
+    manifest: &mut Manifest,
+    jobs: Vec<(String, Declaration, FieldType)>,
+    problems: &mut Vec<String>,
+) {
+    if jobs.len() > MAX_DECLARATIONS {
+        return problems.push(format!(
+            "the bundle declares {} timers, cron schedules and queues; the limit is {MAX_DECLARATIONS}",
+            jobs.len()
+        ));
+    }
+    for (name, declaration, payload) in jobs {
+        let kind = declaration.kind;
+        check_name(&format!("a {kind}"), &name, problems);
+        check_type(manifest, &format!("{kind} {name}"), &payload, 0, problems);
+        problems.extend(crate::jobs::schema::declare(manifest, &name, declaration, payload).err());
     }
 }
 
@@ -100,7 +123,7 @@ fn check(manifest: &Manifest, problems: &mut Vec<String>) {
     for (name, function) in &manifest.functions {
         if name == "default" {
             problems.push("a function needs a name: export it as `export const name = …`".into());
-        } else if !is_name(name) {
+        } else if !name.splitn(2, '.').all(is_name) {
             let name = cut(name);
             problems.push(format!("'{name}' is not a valid function name"));
         }

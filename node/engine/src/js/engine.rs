@@ -24,6 +24,9 @@ const LOCALE: &str = include_str!("locale.js");
 const JSON: &str = include_str!("json.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
+const SDK_JOBS: &str = include_str!("../../../sdk/jobs.js");
+/// What the SDK's import of `./jobs.js` resolves to.
+const SDK_JOBS_NAME: &str = "@flower/jobs.js";
 /// The module that an application imports.
 const SDK_NAME: &str = "@flower/sdk";
 /// What an application's module is called in stacks.
@@ -169,6 +172,7 @@ impl Engine {
         let tables: BTreeMap<&String, Vec<&String>> = manifest
             .tables
             .iter()
+            .filter(|(name, _)| !crate::jobs::is_hidden(name))
             .map(|(name, table)| (name, table.indexes.keys().collect()))
             .collect();
         let derived: BTreeMap<&String, &str> = manifest
@@ -280,6 +284,7 @@ fn prepare(
     let begin: Function = stamp.get("begin")?;
     let runtime: Object = runtime.call((host::functions(ctx, slot, meter)?, stamp, encode))?;
     let invoke: Function = runtime.get("invoke")?;
+    evaluate(ctx, SDK_JOBS_NAME, SDK_JOBS).map_err(|why| Exception::throw_message(ctx, &why))?;
     let sdk = evaluate(ctx, SDK_NAME, SDK).map_err(|why| Exception::throw_message(ctx, &why))?;
     // A promise is resolved once: after that, the function that resolves it does nothing.
     let (_, idle, _) = ctx.promise()?;

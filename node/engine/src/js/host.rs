@@ -96,6 +96,15 @@ pub(super) fn functions<'js>(
     rows(ctx, slot, &host)?;
     ranges(ctx, slot, &host)?;
     derived(ctx, slot, meter, &host)?;
+    acts!(
+        host,
+        ctx,
+        slot,
+        "job",
+        |db, name: String, method: String, value: String, options: String| {
+            db.job(&name, &method, &value, &options)
+        }
+    );
     // Cached, because thousands of cells can fail at the same call site.
     let messages = RefCell::new(BTreeMap::new());
     acts!(host, ctx, slot, "notAFunction", |db, stack: String| {

@@ -1,6 +1,8 @@
 //! One QuickJS runtime that serves one deployment on one thread: loads the bundle once,
 //! evaluates calls under limits, and says when it must be replaced.
 
+mod timers;
+
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
 use flower_api::{
@@ -48,6 +50,7 @@ pub struct Isolate {
     deployment: Arc<Deployment>,
     limits: Limits,
     calls: u32,
+    wall_ms: Option<u64>,
     spent: bool,
     thrown: Option<String>,
     failed_reads: Option<ReadSet>,
@@ -73,6 +76,7 @@ impl Isolate {
             deployment,
             limits: *limits,
             calls: 0,
+            wall_ms: None,
             spent: false,
             thrown: None,
             failed_reads: None,
@@ -178,7 +182,9 @@ impl Isolate {
     ) -> Transaction {
         let deployment = Arc::clone(&self.deployment);
         let deadline = deadline.clone();
-        Transaction::new(view, deployment, self.limits, stamp, deadline, writable)
+        let mut tx = Transaction::new(view, deployment, self.limits, stamp, deadline, writable);
+        tx.wall_ms = self.wall_ms.unwrap_or(stamp.now_ms);
+        tx
     }
 
     /// What makes values for the first time has budgets of its own.

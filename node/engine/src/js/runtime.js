@@ -412,6 +412,14 @@
     derived: "a derived value cannot write",
   };
 
+  // The methods of timers and queues reach the node through this property of the database.
+  const JOB = Symbol.for("flower.job");
+  function job(name, method, value, options) {
+    const label = `${name}.${method}`;
+    return parse(host.job(name, method, encode(value, label), encode(options, label)));
+  }
+  const timers = (sdk) => sdk.declared().jobs.filter(({ handler }) => handler);
+
   const now = { get: () => stamp.now(), enumerable: true };
   function database(tables, derived, kind) {
     const write = kind === "mutation";
@@ -422,6 +430,7 @@
     }
     for (const name of keysOf(derived)) db[name] = valueReaders(name, derived[name]);
     db.get = get;
+    db[JOB] = job;
     if (write) {
       db.random = nullary("random", "no arguments", stamp.random);
       db.uuid = nullary("uuid", "no arguments", stamp.uuid);
@@ -463,6 +472,8 @@
       const value = namespace[name];
       const kind = typeof value === "object" && value !== null ? value[KIND] : undefined;
       if (kind === "query" || kind === "mutation") found.push([name, value]);
+      if (kind !== "queue") continue;
+      for (const method of keysOf(value.functions)) found.push([`${name}.${method}`, value.functions[method]]);
     }
     return found;
   }
@@ -480,13 +491,17 @@
   return freeze({
     // What the bundle declares, as the JSON of a manifest, and what is wrong with it.
     describe(namespace, sdk) {
-      const { tables, values, problems: ignored } = sdk.declared();
+      const { tables, values, jobs, problems: ignored } = sdk.declared();
       const problems = [];
       for (const { name, handler } of values) {
         const why = unfit(handler);
         if (why !== "") {
           problems.push(`the function of derived value '${name}' is ${why}; it must be a plain synchronous function`);
         }
+      }
+      for (const { name, handler } of timers(sdk)) {
+        const why = unfit(handler);
+        if (why !== "") problems.push(`the handler of '${name}' is ${why}; it must be a plain synchronous function`);
       }
       const found = functions(namespace).map(([name, { spec, handler }]) => {
         const why = unfit(handler);
@@ -501,6 +516,7 @@
         tables: tables.map(({ name, fields, indexes }) => [name, { fields, indexes }]),
         derived: values.map(({ name, spec }) => [name, spec]),
         functions: found,
+        jobs: jobs.map(({ name, spec, payload }) => [name, spec, payload]),
         problems,
         ignored,
       });
@@ -511,6 +527,7 @@
       const exported = functions(namespace);
       const derived = declared.values.map(({ name, handler }) => [name, String(handler)]);
       const handlers = exported.map(([name, { handler }]) => [name, String(handler)]);
+      for (const { name, handler } of timers(sdk)) handlers.push([name, String(handler)]);
       const shown = new Set(exported.map(([, made]) => made));
       const hidden = declared.functions.filter((made) => !shown.has(made));
       const texts = hidden.map((made) => [made[KIND], String(made.handler)]);
@@ -522,6 +539,7 @@
       makeFault = sdk.fault;
       for (const value of sdk.declared().values) values.set(value.name, value);
       for (const [name, { handler }] of functions(namespace)) handlers[name] = handler;
+      for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
       const tables = parse(tablesText);
       const derived = parse(derivedText);
       databases = {

@@ -5,6 +5,7 @@ mod derived;
 mod determinism;
 mod examples;
 mod hostile;
+mod jobs;
 mod locale;
 mod memory;
 mod refused;

@@ -157,5 +157,5 @@ impl Preparations {
 
 /// Whether a work may be prepared beside others.
 pub(super) fn is_mutation(work: &Work) -> bool {
-    matches!(work, Work::Mutate(_))
+    work.kind() == crate::EntryKind::Mutations
 }

@@ -7,6 +7,8 @@ use bytes::Bytes;
 use flower_api::{
     Revision,
     export::{Imported, Step},
+    features::FeatureLevel,
+    jobs::Changed,
     manifest::Manifest,
     wire::Problem,
 };
@@ -17,6 +19,7 @@ use crate::{
         view::Patch,
     },
     deploy::{Hopeless, PageEnd},
+    jobs::{Command, Due},
     limits::Stamp,
     txn::{
         reads::ReadSet,
@@ -108,6 +111,8 @@ pub enum Mark {
     },
     /// No ConfigMap manages the application any more: a person may deploy.
     AppReleased,
+    /// Every member has durably enabled this feature level.
+    FeatureLevel(FeatureLevel),
 }
 
 /// A step of an import.
@@ -128,6 +133,10 @@ pub struct Import {
 pub enum Work {
     /// Run a mutation.
     Mutate(Mutation),
+    /// Run the handler of a due timer.
+    Fire(Due),
+    /// Change timers or queue messages.
+    Jobs(Command),
     /// Make a bundle the active application. It has been inspected already.
     Deploy {
         /// One ES module.
@@ -163,11 +172,23 @@ impl Work {
     /// Kind of the entry that carries it.
     pub fn kind(&self) -> EntryKind {
         match self {
-            Self::Mutate(_) => EntryKind::Mutations,
+            Self::Mutate(_) | Self::Fire(_) | Self::Jobs(_) => EntryKind::Mutations,
             Self::Deploy { .. } | Self::Build { .. } => EntryKind::Deploy,
             Self::Mark(_) => EntryKind::Mark,
             Self::Import(_) => EntryKind::Import,
             Self::Trim { .. } => EntryKind::Trim,
+        }
+    }
+
+    /// The feature level that the group must reach before this command commits.
+    pub fn feature_level(&self) -> FeatureLevel {
+        match self {
+            Self::Deploy { manifest, .. }
+            | Self::Import(Import {
+                manifest: Some(manifest),
+                ..
+            }) => manifest.feature_level(),
+            _ => FeatureLevel::BASE,
         }
     }
 
@@ -219,6 +240,8 @@ pub enum Reply {
     },
     /// A page of a build: what became of it; absent when none is under way.
     Built(Option<PageEnd>),
+    /// A timer fired, or jobs were changed.
+    Jobs(Changed),
     /// A mark is set.
     Marked,
     /// A step of an import is done.

@@ -79,6 +79,8 @@ pub(crate) struct Transaction {
     pub(crate) graph: Graph,
     pub(crate) writable: bool,
     pub(crate) stamp: Stamp,
+    /// The clock for due times and leases.
+    pub(crate) wall_ms: u64,
     /// The page of a build that this makes, if it makes one.
     pub(crate) building: Option<Building>,
     /// What it writes for a build.
@@ -111,6 +113,7 @@ impl Transaction {
             graph: Graph::default(),
             writable,
             stamp,
+            wall_ms: stamp.now_ms,
             building: None,
             aside: Aside::default(),
             minted: 0,

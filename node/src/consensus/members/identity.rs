@@ -6,12 +6,14 @@ use std::{
     io,
     sync::{
         Arc,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU16, Ordering},
     },
 };
 
 use arc_swap::ArcSwapOption;
-use flower_api::{ClusterId, GroupId, MemberId, capacity::Compaction, report::Recovery};
+use flower_api::{
+    ClusterId, GroupId, MemberId, capacity::Compaction, features::FeatureLevel, report::Recovery,
+};
 use flower_store::sabotage::{Break, is_broken};
 use tokio::sync::Mutex;
 
@@ -36,6 +38,8 @@ pub enum Note {
     WentBack(u64),
     /// The next start compacts the state file.
     Compact,
+    /// Releases without this feature level must not open the directory.
+    FeatureLevel(FeatureLevel),
 }
 
 /// Makes a note durable in the data directory.
@@ -58,6 +62,7 @@ pub struct Me {
     pub client_address: String,
     life: ArcSwapOption<Life>,
     admitted: AtomicBool,
+    feature_level: AtomicU16,
     compaction: parking_lot::Mutex<Compaction>,
     persist: Persist,
     adopting: Mutex<()>,
@@ -81,6 +86,7 @@ impl Me {
             client_address,
             life: ArcSwapOption::from_pointee(life),
             admitted: AtomicBool::new(admitted),
+            feature_level: AtomicU16::new(0),
             compaction: parking_lot::Mutex::default(),
             persist,
             adopting: Mutex::new(()),
@@ -154,6 +160,26 @@ impl Me {
     pub(crate) async fn went_back(&self, acknowledged: u64) -> io::Result<()> {
         let _alone = self.adopting.lock().await;
         (self.persist)(Note::WentBack(acknowledged)).await
+    }
+
+    /// The feature level saved in the data directory.
+    pub fn feature_level(&self) -> FeatureLevel {
+        FeatureLevel(self.feature_level.load(Ordering::Relaxed))
+    }
+
+    /// Sets the feature level that is saved in the directory.
+    pub(crate) fn load_feature_level(&self, level: FeatureLevel) {
+        self.feature_level.fetch_max(level.0, Ordering::Relaxed);
+    }
+
+    /// Durably raises the feature level, unless it is already that high.
+    pub(crate) async fn raise_feature_level(&self, level: FeatureLevel) -> io::Result<()> {
+        if level > self.feature_level() {
+            (self.persist)(Note::FeatureLevel(level)).await?;
+            self.load_feature_level(level);
+            tracing::info!("enabled {level}; older releases can no longer use this data");
+        }
+        Ok(())
     }
 
     /// The scheduled and the latest compaction.

@@ -18,7 +18,7 @@ use crate::{
     consensus::{
         Consensus,
         transport::{
-            handshake::{HandshakeError, Hello, PROTOCOL, PeerSecrets, Refusal},
+            handshake::{HandshakeError, Hello, PeerSecrets, Refusal, protocol_of},
             links::Links,
             wire::{Purpose, Request, Response},
         },
@@ -222,7 +222,7 @@ impl<'a> Back<'a> {
             return Err("this node has no cluster yet".to_owned());
         };
         let hello = Hello {
-            protocol: PROTOCOL,
+            protocol: protocol_of(self.identity.feature_level()),
             sender: self.identity.member,
             cluster,
             group: self.identity.group,

@@ -76,6 +76,7 @@ struct Shared {
     /// Serializes applying, installing and the start of a checkpoint.
     turn: tokio::sync::Mutex<()>,
     applied: watch::Sender<AppliedAt>,
+    deployments: watch::Sender<u64>,
     checkpointed: watch::Sender<Option<Checkpointed>>,
     /// Bytes applied since the last checkpoint.
     dirty_bytes: AtomicU64,
@@ -118,6 +119,7 @@ impl StateStore {
             file: Arc::default(),
             turn: tokio::sync::Mutex::new(()),
             applied: watch::Sender::new(applied),
+            deployments: watch::Sender::new(0),
             checkpointed: watch::Sender::new(Some(durable)),
             dirty_bytes: AtomicU64::new(0),
             dirty: Notify::new(),
@@ -144,6 +146,11 @@ impl StateStore {
     /// How far the state has come, and every change of it.
     pub(crate) fn applied(&self) -> watch::Receiver<AppliedAt> {
         self.0.applied.subscribe()
+    }
+
+    /// See [`crate::consensus::Consensus::deployments`].
+    pub(crate) fn deployments(&self) -> watch::Receiver<u64> {
+        self.0.deployments.subscribe()
     }
 
     /// What was written lately.
@@ -321,6 +328,11 @@ impl Shared {
     /// Before they are applied: no view shows a write that was not noted.
     fn note(&self, entries: &[ToApply]) {
         let index = |entry: &ToApply| entry.position.index;
+        let deploys =
+            |entry: &&ToApply| matches!(&entry.payload, Payload::Entry(e) if e.kind.may_deploy());
+        if let Some(entry) = entries.iter().rfind(deploys) {
+            self.deployments.send_replace(index(entry));
+        }
         self.recent.with(|ring| {
             for entry in entries {
                 match &entry.payload {

@@ -6,7 +6,7 @@
 use std::{io, sync::Arc};
 
 use bytes::Bytes;
-use flower_api::{ClusterId, GroupId, MemberId, report::Recovery};
+use flower_api::{ClusterId, GroupId, MemberId, features::FeatureLevel, report::Recovery};
 use hmac::{Hmac, Mac};
 use rand::RngCore;
 use serde::{Deserialize, Serialize};
@@ -34,10 +34,22 @@ impl PeerSecrets for FixedSecrets {
     }
 }
 
-/// What members say to each other, beyond this handshake, in this build. Counted up by every
-/// change of it: all members of a group must speak the same one. `docs/decisions.md` says how a
-/// change can be rolled out all the same.
-pub(crate) const PROTOCOL: u16 = 5;
+/// The peer protocol at feature level 0. Each level adds one, and a node dials with the protocol
+/// of its current level, so it can talk to older releases until the level is raised.
+const BASE_PROTOCOL: u16 = 5;
+/// The newest protocol of this build.
+pub(crate) const PROTOCOL: u16 = protocol_of(FeatureLevel::SUPPORTED);
+/// Asks for a peer's newest protocol: every release refuses this one and names its own.
+pub(crate) const PROBE: u16 = u16::MAX;
+
+pub(crate) const fn protocol_of(level: FeatureLevel) -> u16 {
+    BASE_PROTOCOL + level.0
+}
+
+pub(crate) const fn level_of(protocol: u16) -> FeatureLevel {
+    FeatureLevel(protocol.saturating_sub(BASE_PROTOCOL))
+}
+
 /// Number of a greeting's frame when the greeting names a protocol. Builds before that sent 0;
 /// what they spoke is counted as the first protocol.
 const NAMES_PROTOCOL: u64 = 1;
@@ -139,7 +151,7 @@ fn named(member: Option<MemberId>) -> String {
     member.map_or_else(|| "the peer".to_owned(), |id| format!("member {id}"))
 }
 
-/// The greeting of a peer: read as a whole only when it speaks this build's protocol.
+/// Decodes a peer's handshake if this build supports its protocol.
 fn read_greeting(number: u64, greeting: &[u8]) -> io::Result<Result<Hello, Refusal>> {
     let other = |sender, dialler| {
         Ok(Err(Refusal::Protocol {
@@ -152,7 +164,7 @@ fn read_greeting(number: u64, greeting: &[u8]) -> io::Result<Result<Hello, Refus
         return other(None, FIRST_PROTOCOL);
     }
     match decode_first::<(u16, MemberId)>(greeting)? {
-        (PROTOCOL, _) => Ok(Ok(decode::<Greeting>(greeting)?.hello)),
+        (BASE_PROTOCOL..=PROTOCOL, _) => Ok(Ok(decode::<Greeting>(greeting)?.hello)),
         (protocol, sender) => other(Some(sender), protocol),
     }
 }
@@ -213,13 +225,14 @@ pub(crate) async fn dial(
 ) -> Result<Welcome, HandshakeError> {
     let mut nonce = Code::default();
     rng.fill_bytes(&mut nonce);
+    let protocol = hello.protocol;
     let greeting = encode(&Greeting { hello, nonce });
     write_frame(stream, NAMES_PROTOCOL, &greeting).await?;
     let challenge: Challenge = match next(stream).await {
         // Builds that know no protocol numbers end the connection when they read a greeting.
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
             let why = format!(
-                "{error} during the handshake for peer protocol {PROTOCOL}; check that all \
+                "{error} during the handshake for peer protocol {protocol}; check that all \
                  nodes of the group run compatible versions"
             );
             return Err(bad_data(why).into());

@@ -34,7 +34,9 @@ use crate::{
 };
 
 use super::{
-    handshake::{self, HandshakeError, Hello, PROTOCOL, PeerSecrets, Refusal},
+    handshake::{
+        self, HandshakeError, Hello, PROTOCOL, PeerSecrets, Refusal, level_of, protocol_of,
+    },
     wire::{Purpose, Request, Response, SMALL_FRAME, read_frame, write_frame},
 };
 
@@ -288,10 +290,15 @@ impl Links {
         queued
     }
 
+    /// The peer protocol for this node's feature level.
+    pub(crate) fn protocol(&self) -> u16 {
+        protocol_of(self.me.feature_level())
+    }
+
     /// What this node says of itself to a member; nothing when it has no cluster.
     fn hello(&self, member: MemberId, purpose: Purpose) -> Option<Hello> {
         Some(Hello {
-            protocol: PROTOCOL,
+            protocol: self.protocol(),
             sender: self.me.member,
             cluster: self.me.cluster()?,
             group: self.me.group,
@@ -326,7 +333,31 @@ impl Links {
         address: &str,
         purpose: Purpose,
     ) -> Option<Result<(Stream, handshake::Welcome), HandshakeError>> {
-        let hello = self.hello(member, purpose)?;
+        let protocol = self.protocol();
+        match self.greet_with(protocol, member, address, purpose).await {
+            // The peer is at a higher feature level that this build supports.
+            Some(Err(HandshakeError::Refused(Refusal::Protocol { acceptor, .. })))
+                if protocol < acceptor && acceptor <= PROTOCOL =>
+            {
+                self.raise_feature_level(level_of(acceptor)).await.ok()?;
+                self.greet_with(acceptor, member, address, purpose).await
+            }
+            greeted => greeted,
+        }
+    }
+
+    /// Like [`Self::greet`], with exactly this protocol.
+    pub(crate) async fn greet_with(
+        &self,
+        protocol: u16,
+        member: MemberId,
+        address: &str,
+        purpose: Purpose,
+    ) -> Option<Result<(Stream, handshake::Welcome), HandshakeError>> {
+        let hello = Hello {
+            protocol,
+            ..self.hello(member, purpose)?
+        };
         let tokens = self.secrets.tokens();
         let mut rng = rand::SeedableRng::from_rng(&mut *self.rng.lock());
         let connect = async {
@@ -427,6 +458,8 @@ struct Runner {
 
 /// A connection with its requests under way.
 struct Open {
+    /// The protocol when it was dialled. The link reconnects after the feature level is raised.
+    protocol: u16,
     write: WriteHalf<Stream>,
     waiting: Arc<Waiting>,
 }
@@ -479,6 +512,7 @@ impl Runner {
         {
             return Err(error.clone());
         }
+        let protocol = self.links.protocol();
         let dialled = self
             .links
             .connect(self.member, &self.address, self.purpose)
@@ -486,7 +520,7 @@ impl Runner {
         match dialled {
             Ok(stream) => {
                 self.failed = None;
-                self.open = Some(self.start(stream));
+                self.open = Some(self.start(stream, protocol));
                 Ok(())
             }
             Err(error) => {
@@ -499,22 +533,27 @@ impl Runner {
 
     fn drop_dead(&mut self) {
         let now = self.links.env.clock.mono();
-        let dead = self
-            .open
-            .as_ref()
-            .is_some_and(|open| open.waiting.ended.is_cancelled() || open.waiting.is_stuck(now));
+        let dead = self.open.as_ref().is_some_and(|open| {
+            open.waiting.ended.is_cancelled()
+                || open.waiting.is_stuck(now)
+                || open.protocol != self.links.protocol()
+        });
         if dead {
             self.open = None;
         }
     }
 
-    fn start(&self, stream: Stream) -> Open {
+    fn start(&self, stream: Stream, protocol: u16) -> Open {
         let (read, write) = tokio::io::split(stream);
         let waiting = Arc::new(Waiting::default());
         let peer = (self.links.clone(), self.member);
         let answers = read_answers(read, waiting.clone(), peer);
         self.links.env.tasks.spawn_brief("link answers", answers);
-        Open { write, waiting }
+        Open {
+            protocol,
+            write,
+            waiting,
+        }
     }
 
     async fn send(&mut self, call: Call) {

@@ -41,7 +41,7 @@ use crate::{
 };
 
 use super::{
-    handshake::{self, Hello, Refusal, Welcome},
+    handshake::{self, HandshakeError, Hello, PROBE, Refusal, Welcome, level_of},
     links::{CONNECT_LIMIT, Links, Stream, transit},
     wire::{
         Append, AppendAnswer, Purpose, Request, Response, TransferRefusal, read_frame, write_frame,
@@ -128,6 +128,7 @@ impl Server {
         );
         let hello = match self.env.within(CONNECT_LIMIT, handshake).await {
             Some(Ok(hello)) => hello,
+            Some(Err(HandshakeError::Refused(Refusal::Protocol { dialler: PROBE, .. }))) => return,
             Some(Err(error)) => {
                 self.complain(from, &error.to_string());
                 return;
@@ -199,6 +200,15 @@ impl Server {
                 }
             }
         }
+        if hello.protocol < self.links.protocol() {
+            return Err(Refusal::Protocol {
+                sender: Some(hello.sender),
+                dialler: hello.protocol,
+                acceptor: self.links.protocol(),
+            });
+        }
+        let raised = self.links.raise_feature_level(level_of(hello.protocol));
+        raised.await.map_err(Refusal::State)?;
         self.links
             .learn_client_address(hello.sender, hello.client_address);
         Ok(Welcome {

@@ -253,7 +253,7 @@ impl Driver {
         let span = record_key(&work).and_then(|key| self.spans.get(&key).cloned());
         let request = Request {
             wall: match *work {
-                Work::Mutate(_) => workers.call_limit(),
+                Work::Mutate(_) | Work::Fire(_) => workers.call_limit(),
                 _ => workers.backfill_limit(),
             },
             purpose: Purpose::Mutation,

@@ -10,6 +10,7 @@ pub mod prepare;
 mod proposer;
 pub(crate) mod relay;
 pub mod route;
+pub(crate) mod scheduler;
 
 use std::sync::Arc;
 

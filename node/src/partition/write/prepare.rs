@@ -23,15 +23,16 @@ use crate::workers::{Call, Isolates, Purpose};
 use build::Pages;
 
 mod build;
+mod features;
 mod import;
+mod jobs;
 
 pub use import::{LAST_REVISION, not_empty};
 
 /// A work's outcome, and what it read; absent when that is not known.
 pub type Outcome = (Prepared, Option<Arc<ReadSet>>);
 
-/// Prepares one work. All but mutations are prepared alone, so that what they read is of no
-/// account.
+/// Evaluates a command. Only mutations and jobs run concurrently, so only they need a read set.
 ///
 /// # Errors
 /// When the state cannot be read; the node stops then.
@@ -43,7 +44,10 @@ pub fn prepare(
     retention_ms: u64,
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
+    isolates.wall_ms = drawn.wall_ms;
     let alone = match work {
+        Work::Fire(due) => return jobs::fire(isolates, view, due, drawn, deadline),
+        Work::Jobs(command) => return jobs::execute(view, command, drawn),
         Work::Mutate(call) => return mutate(isolates, view, call, drawn, retention_ms, deadline),
         Work::Deploy {
             source,
@@ -65,13 +69,13 @@ pub fn prepare(
         }
         Work::Build { rows, hopeless } => {
             let pages = Pages::new(isolates, drawn, deadline);
-            build::page(pages, view, *rows, hopeless.clone())
+            build::page(pages, view.clone(), *rows, hopeless.clone())
         }
         Work::Mark(wanted) => mark(&*view, wanted),
-        Work::Import(step) => import::step(isolates, view, step, drawn, deadline),
+        Work::Import(step) => import::step(isolates, view.clone(), step, drawn, deadline),
         Work::Trim { cutoff_ms, limit } => trim(&*view, *cutoff_ms, *limit, drawn.wall_ms),
     };
-    Ok((alone?, None))
+    Ok((features::gate(&*view, work, alone?)?, None))
 }
 
 /// Deletes receipts whose time is up, and what deployments of the past have left behind.
@@ -285,6 +289,7 @@ fn mark(view: &dyn View, wanted: &Mark) -> Result<Prepared, ViewError> {
                 Ok(Some(owner)) => patch.put(Space::Meta, meta::OWNER, owner_json(&owner)),
             }
         }
+        Mark::FeatureLevel(level) => patch = features::enable(view, *level)?,
         Mark::AppReleased => patch = deploy::release(view)?,
     }
     Ok(if patch.is_empty() {

@@ -64,7 +64,8 @@ pub(super) fn find(source: &str, functions: &[Function], manifest: &Manifest) ->
                 format!("{table} has no index {index}; it has {}", list(&known))
             }
             None if (ranged || called) && named.any(|function| function.at.contains(&db.at)) => {
-                let known: Vec<&str> = manifest.tables.keys().map(String::as_str).collect();
+                let mut known: Vec<&str> = manifest.tables.keys().map(String::as_str).collect();
+                known.retain(|table| !crate::jobs::is_hidden(table));
                 format!(
                     "the application has no table {}; it has {}",
                     table.text,

@@ -1,0 +1,27 @@
+//! Feature levels. A group stays at the lowest level that covers the features it has used, so
+//! that it can be rolled back to any release that supports that level.
+
+use std::fmt;
+
+/// A set of features that older releases cannot handle. Each level includes the ones below it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FeatureLevel(pub u16);
+
+impl FeatureLevel {
+    /// The features of the first release.
+    pub const BASE: Self = Self(0);
+    /// Timers, cron schedules and queues.
+    pub const JOBS: Self = Self(1);
+    /// The highest level that this build supports.
+    pub const SUPPORTED: Self = Self::JOBS;
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "feature level {}", self.0)?;
+        match *self {
+            Self::JOBS => f.write_str(" (timers and queues)"),
+            _ => Ok(()),
+        }
+    }
+}

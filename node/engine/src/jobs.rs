@@ -1,0 +1,97 @@
+//! Timers, cron schedules and queues.
+//!
+//! Each timer or queue keeps its jobs in a hidden table, indexed by due time and by key, so jobs
+//! are committed, replicated and exported like any other rows. Due times follow the leader's wall
+//! clock and not `tx.now`, which stands still after that clock has been set back.
+
+mod admin;
+pub(crate) mod counts;
+mod cron;
+mod methods;
+mod queue;
+pub(crate) mod schema;
+mod store;
+mod timer;
+
+use std::sync::Arc;
+
+use flower_api::jobs::{Changed, Selection};
+
+use crate::{
+    CallError, Deadline, Deployment, Limits, PatchBuilder, ReadSet, Stamp, View, problem,
+    txn::{
+        cursor::BAD_CURSOR,
+        transaction::{DbError, Transaction},
+    },
+};
+pub use admin::{list, summaries};
+pub use schema::is_hidden;
+pub(crate) use store::Store;
+pub use timer::{Due, upcoming};
+
+/// A change to jobs that the node makes without running application code.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Command {
+    /// Record that a timer's handler failed with this error.
+    Fail(Due, String),
+    /// Delete jobs.
+    Cancel(Selection),
+    /// Make jobs due now, with a full set of attempts.
+    Retry(Selection),
+}
+
+/// The outcome of a command, or of firing a timer.
+#[derive(Debug)]
+pub struct Executed {
+    /// The jobs affected.
+    pub changed: Changed,
+    /// The writes.
+    pub patch: PatchBuilder,
+    /// The reads that the outcome depends on.
+    pub reads: ReadSet,
+}
+
+impl Executed {
+    pub(crate) fn new(mut tx: Transaction, changed: Changed) -> Self {
+        Self {
+            changed,
+            reads: std::mem::take(&mut tx.reads).finish(),
+            patch: tx.finish().1,
+        }
+    }
+}
+
+/// Evaluates a command. `stamp.now_ms` must be the wall clock.
+///
+/// # Errors
+/// If the selection is invalid or the state cannot be read.
+pub fn execute(
+    view: Arc<dyn View>,
+    deployment: Arc<Deployment>,
+    command: &Command,
+    stamp: Stamp,
+) -> Result<Executed, CallError> {
+    let mut tx = transaction(view, deployment, stamp);
+    let changed = match command {
+        Command::Fail(due, error) => {
+            Store::open(&mut tx, &due.name).and_then(|mut store| store.fail(due, error))
+        }
+        Command::Cancel(selection) => admin::cancel(&mut tx, selection),
+        Command::Retry(selection) => admin::retry(&mut tx, selection),
+    };
+    Ok(Executed::new(tx, changed.map_err(rejected)?))
+}
+
+/// A transaction for the node's own work, which bounds itself and ignores the configured limits.
+fn transaction(view: Arc<dyn View>, deployment: Arc<Deployment>, stamp: Stamp) -> Transaction {
+    let limits = Limits::default();
+    Transaction::new(view, deployment, limits, stamp, Deadline::never(), true)
+}
+
+pub(crate) fn rejected(error: DbError) -> CallError {
+    CallError::Refused(problem::invalid_args(match error {
+        DbError::Stop(error) => return *error,
+        DbError::Wrong(why) => why,
+        DbError::BadCursor => BAD_CURSOR.to_owned(),
+    }))
+}

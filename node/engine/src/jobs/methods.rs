@@ -1,0 +1,229 @@
+//! The methods of timers and queues that handlers call, and the validation of their arguments.
+
+use flower_api::{
+    jobs::{
+        Job, Kind, MAX_CLAIM, MAX_KEY_BYTES, MAX_LEASE_MS, MAX_PAYLOAD_BYTES, MAX_PAYLOAD_DEPTH,
+    },
+    plain,
+    wire::{Problem, code},
+};
+use serde_json::{Value, json};
+
+use super::Store;
+use crate::{
+    CallError,
+    data::types::{self, Errors},
+    txn::transaction::{DbError, Result, Transaction, declared},
+};
+
+/// The start of the year 9000.
+const LATEST_MS: f64 = 221_845_392_000_000.0;
+
+fn invalid<T>(why: impl Into<String>) -> Result<T> {
+    Err(DbError::Wrong(why.into()))
+}
+
+impl Transaction {
+    /// Calls a method of a timer or queue. The arguments and the result are JSON.
+    pub fn job(&mut self, name: &str, method: &str, value: &str, options: &str) -> Result<String> {
+        let bytes = value.len().max(options.len());
+        if bytes > MAX_PAYLOAD_BYTES {
+            let detail = format!(
+                "an argument of {name}.{method} has {bytes} bytes; the limit is \
+                 {MAX_PAYLOAD_BYTES}. Store the data in a row and pass its id"
+            );
+            let problem = Problem::new(413, code::TOO_LARGE, "Too large", detail);
+            return Err(CallError::Refused(problem).into());
+        }
+        let mut call = || {
+            if self.graph.evaluating() {
+                return invalid("a derived value cannot use timers or queues");
+            }
+            if !self.writable && !matches!(method, "get" | "next") {
+                return invalid("a query cannot write; declare a mutation");
+            }
+            let parse = |json| plain::value(json).map_err(|why| format!("invalid argument: {why}"));
+            Store::open(self, name)?.call(method, parse(value)?, parse(options)?)
+        };
+        match call() {
+            Err(DbError::Wrong(why)) => invalid(format!("{name}.{method}: {why}")),
+            result => Ok(result?.to_string()),
+        }
+    }
+}
+
+impl Store<'_> {
+    fn call(&mut self, method: &str, value: Value, options: Value) -> Result<Value> {
+        Ok(match method {
+            "set" | "send" => self
+                .add(value, &Options::new(options, &["afterMs", "at", "key"])?)?
+                .into(),
+            "get" => json!(self.lookup(key(&value)?)?),
+            "cancel" => {
+                let job = self.lookup(key(&value)?)?;
+                job.map(|job| self.delete(&job))
+                    .transpose()?
+                    .is_some()
+                    .into()
+            }
+            "next" => self.head()?,
+            "claim" => {
+                let options = Options::new(value, &["max", "leaseMs"])?;
+                let max = options.integer("max", MAX_CLAIM)?.unwrap_or(1);
+                self.claim(max, self.lease_ms(&options)?)?.into()
+            }
+            // A claim by a worker, which also needs to know how long to sleep.
+            "poll" => {
+                let messages = self.call("claim", value, options)?;
+                json!({ "messages": messages, "next": self.head()?, "now": self.now })
+            }
+            "extend" => {
+                let lease_ms = self.lease_ms(&Options::new(options, &["leaseMs"])?)?;
+                let job = self.leased(&value)?;
+                self.extend(&job, lease_ms)?.into()
+            }
+            "release" => {
+                let options = Options::new(options, &["afterMs", "error"])?;
+                let job = self.leased(&value)?;
+                self.release(&job, options.due(self.now)?, options.error()?)?
+                    .into()
+            }
+            "ack" => {
+                let job = self.leased(&value)?;
+                self.delete(&job)?;
+                job.payload.into()
+            }
+            _ => return invalid("unknown method"),
+        })
+    }
+
+    fn lookup(&mut self, key_or_id: &str) -> Result<Option<Job>> {
+        match self.find(key_or_id)? {
+            None => self.get(key_or_id),
+            found => Ok(found),
+        }
+    }
+
+    /// Adds a job. If its key is in use, a timer is replaced and a message is dropped.
+    fn add(&mut self, payload: Value, options: &Options) -> Result<String> {
+        let payload = if payload.is_null() {
+            json!({})
+        } else {
+            payload
+        };
+        self.check_payload(&payload)?;
+        let due_at = options.due(self.now)?.or(Some(self.now));
+        let key = options.get("key").map(key).transpose()?;
+        if let Some(key) = key
+            && let Some(existing) = self.find(key)?
+        {
+            if self.declaration.kind == Kind::Queue {
+                return Ok(existing.id);
+            }
+            self.delete(&existing)?;
+        }
+        self.insert(&Job {
+            key: key.map(str::to_owned),
+            payload: Some(payload),
+            created_at: self.now,
+            due_at,
+            ..Job::default()
+        })
+    }
+
+    fn check_payload(&self, payload: &Value) -> Result<()> {
+        let mut errors = Errors::default();
+        let fields = &declared(&self.tx.deployment, &self.table)?.fields;
+        if let Some((_, ty)) = fields.iter().find(|(name, _)| name == "payload") {
+            types::check(ty, payload, "", &mut errors);
+        }
+        if depth(payload) > MAX_PAYLOAD_DEPTH {
+            errors.add(
+                "",
+                format!("it is nested more than {MAX_PAYLOAD_DEPTH} levels deep"),
+            );
+        }
+        match errors.0.is_empty() {
+            true => Ok(()),
+            false => invalid(format!("invalid payload: {}", errors.text())),
+        }
+    }
+
+    fn lease_ms(&self, options: &Options) -> Result<u64> {
+        let lease_ms = options
+            .integer("leaseMs", MAX_LEASE_MS)?
+            .or(self.declaration.lease_ms);
+        lease_ms.map_or_else(|| invalid("only queues have leases"), Ok)
+    }
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(fields) => 1 + fields.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+fn key(value: &Value) -> Result<&str> {
+    match value.as_str() {
+        Some(key) if (1..=MAX_KEY_BYTES).contains(&key.len()) => Ok(key),
+        _ => invalid(format!(
+            "the key must be a string of 1 to {MAX_KEY_BYTES} bytes"
+        )),
+    }
+}
+
+/// An options object. Null counts as absent.
+struct Options(Value);
+
+impl Options {
+    fn new(value: Value, known: &[&str]) -> Result<Self> {
+        let problem = match &value {
+            Value::Null => None,
+            Value::Object(fields) => fields
+                .keys()
+                .find(|name| !known.contains(&name.as_str()))
+                .map(|name| format!("unknown option '{name:.64}'")),
+            _ => Some("the options must be an object".to_owned()),
+        };
+        match problem {
+            None => Ok(Self(value)),
+            Some(problem) => invalid(format!("{problem}; expected {{ {} }}", known.join(", "))),
+        }
+    }
+
+    fn get(&self, name: &str) -> Option<&Value> {
+        self.0.get(name).filter(|value| !value.is_null())
+    }
+
+    fn integer(&self, name: &str, max: u64) -> Result<Option<u64>> {
+        match self.get(name).map(Value::as_u64) {
+            None => Ok(None),
+            Some(Some(n)) if (1..=max).contains(&n) => Ok(Some(n)),
+            Some(_) => invalid(format!("{name} must be an integer from 1 to {max}")),
+        }
+    }
+
+    fn error(&self) -> Result<Option<String>> {
+        match self.get("error").map(Value::as_str) {
+            Some(None) => invalid("error must be a string"),
+            text => Ok(text.flatten().map(str::to_owned)),
+        }
+    }
+
+    /// The time given by `at` or `afterMs`. A time in the past means now.
+    fn due(&self, now: u64) -> Result<Option<u64>> {
+        let (name, at) = match (self.get("at"), self.get("afterMs")) {
+            (None, None) => return Ok(None),
+            (Some(_), Some(_)) => return invalid("pass either at or afterMs, not both"),
+            (Some(at), None) => ("at", at.as_f64()),
+            (None, Some(delay)) => ("afterMs", delay.as_f64().map(|ms| now as f64 + ms)),
+        };
+        match at {
+            Some(at) if at < LATEST_MS => Ok(Some(now.max(at.ceil() as u64))),
+            Some(_) => invalid(format!("{name} must give a time before the year 9000")),
+            None => invalid(format!("{name} must be a number of milliseconds")),
+        }
+    }
+}

@@ -1,0 +1,118 @@
+//! Leases on queue messages. A claim moves the due time to the end of the lease, so an abandoned
+//! message becomes available again without any background work.
+
+use flower_api::{
+    jobs::{Job, MAX_CLAIM},
+    wire::{Problem, code},
+};
+use serde_json::{Value, json};
+
+use super::{Store, schema::BY_DUE};
+use crate::{CallError, txn::transaction::Result};
+
+impl Store<'_> {
+    /// Leases up to `max` messages. Those whose last lease has expired become dead letters.
+    pub(super) fn claim(&mut self, max: u64, lease_ms: u64) -> Result<Vec<Value>> {
+        let available = json!({ "dueAt": { "gte": 0, "lte": self.now } });
+        let (mut messages, mut seen) = (Vec::new(), 0);
+        let read_limit = self.tx.cost.bytes_read + flower_api::limits::MIB;
+        while messages.is_empty() && seen < MAX_CLAIM && self.tx.cost.bytes_read < read_limit {
+            let jobs = self.range(BY_DUE, &available, max)?;
+            if jobs.is_empty() {
+                break;
+            }
+            for job in jobs {
+                seen += 1;
+                messages.extend(self.lease(&job, lease_ms)?);
+            }
+        }
+        Ok(messages)
+    }
+
+    fn lease(&mut self, job: &Job, lease_ms: u64) -> Result<Option<Value>> {
+        let mut new = job.clone();
+        if new.token.take().is_some() {
+            new.error = Some("the lease expired".into());
+        }
+        if job.attempts >= self.declaration.attempts {
+            new.due_at = None;
+            return self.update(job, new).map(|()| None);
+        }
+        new.attempts += 1;
+        new.due_at = Some(self.now + lease_ms);
+        // Unlike the attempt count, the revision keeps increasing after a retry or an import.
+        new.token = Some(self.tx.stamp.revision.0);
+        let message = json!({
+            "id": new.id,
+            "key": new.key,
+            "body": new.payload,
+            "attempt": new.attempts,
+            "lease": { "id": new.id, "token": new.token },
+            "expiresAt": new.due_at,
+        });
+        self.update(job, new).map(|()| Some(message))
+    }
+
+    /// The message that a lease is for. A stale lease ends the call, even if the handler catches
+    /// the exception, so that none of its writes commit.
+    pub(super) fn leased(&mut self, lease: &Value) -> Result<Job> {
+        let (Some(id), Some(token)) = (lease["id"].as_str(), lease["token"].as_u64()) else {
+            return Err("expected the lease of a claimed message: { id, token }"
+                .to_owned()
+                .into());
+        };
+        let why = match self.get(id)? {
+            None => "the message was acknowledged or cancelled",
+            Some(job) if job.token != Some(token) => "the message was released or claimed again",
+            Some(job) if job.due_at <= Some(self.now) => "it has expired",
+            Some(job) => return Ok(job),
+        };
+        let detail = format!(
+            "the lease on message {id:.64} of queue {} is no longer valid: {why}; stop working on it",
+            self.name
+        );
+        Err(CallError::Refused(Problem::new(409, code::STALE_LEASE, "Stale lease", detail)).into())
+    }
+
+    /// Returns the new expiry.
+    pub(super) fn extend(&mut self, job: &Job, lease_ms: u64) -> Result<Option<u64>> {
+        let due_at = job.due_at.max(Some(self.now + lease_ms));
+        self.update(
+            job,
+            Job {
+                due_at,
+                ..job.clone()
+            },
+        )?;
+        Ok(due_at)
+    }
+
+    pub(super) fn release(
+        &mut self,
+        job: &Job,
+        at: Option<u64>,
+        error: Option<String>,
+    ) -> Result<()> {
+        let backoff = self.declaration.retry_at(job.attempts, self.now);
+        let due_at = backoff.map(|backoff| at.unwrap_or(backoff));
+        self.update(
+            job,
+            Job {
+                due_at,
+                token: None,
+                error,
+                ..job.clone()
+            },
+        )
+    }
+
+    /// The message that is due first. Does not read the clock, so it can be watched.
+    pub(super) fn head(&mut self) -> Result<Value> {
+        let first = self
+            .range(BY_DUE, &json!({ "dueAt": { "gte": 0 } }), 1)?
+            .pop();
+        let head =
+            |job: Job| json!({ "id": job.id, "dueAt": job.due_at, "attempts": job.attempts });
+        Ok(first.map(head).into())
+    }
+}

@@ -1,0 +1,130 @@
+//! Reads and writes the jobs of one declaration within a transaction.
+
+use flower_api::jobs::{Declaration, Job, Kind};
+use serde_json::{Value, json};
+
+use super::{
+    counts::{self, Counts},
+    cron,
+    schema::{self, BY_KEY},
+};
+use crate::{
+    Space,
+    txn::{
+        cursor::Wanted,
+        transaction::{Result, Transaction, damaged},
+    },
+};
+
+/// Longer error messages are truncated.
+const ERROR_BYTES: usize = 1_000;
+
+pub(crate) struct Store<'a> {
+    pub(super) tx: &'a mut Transaction,
+    pub(super) name: &'a str,
+    pub(super) declaration: Declaration,
+    pub(super) table: String,
+    pub(super) now: u64,
+}
+
+impl<'a> Store<'a> {
+    pub fn open(tx: &'a mut Transaction, name: &'a str) -> Result<Self> {
+        let declaration = tx.deployment.manifest.jobs.get(name).cloned();
+        let declaration = declaration
+            .ok_or_else(|| format!("the application has no timer or queue '{name:.64}'"))?;
+        Ok(Self {
+            table: schema::table_name(declaration.kind, name),
+            now: tx.wall_ms,
+            tx,
+            name,
+            declaration,
+        })
+    }
+
+    pub(super) fn is_cron(&self) -> bool {
+        self.declaration.kind == Kind::Cron
+    }
+
+    pub(super) fn get(&mut self, id: &str) -> Result<Option<Job>> {
+        if self.is_cron() {
+            return Ok(cron::decode(
+                self.tx.read(Space::Meta, &cron::key(self.name))?,
+            )?);
+        }
+        let row = self.tx.get(&self.table, id)?;
+        let job = row.map(|row| serde_json::from_str(&row)).transpose();
+        job.map_err(|_| damaged(&self.table, id))
+    }
+
+    pub(super) fn find(&mut self, key: &str) -> Result<Option<Job>> {
+        Ok(self.range(BY_KEY, &json!({ "key": key }), 1)?.pop())
+    }
+
+    /// The first `limit` jobs of a range, or fewer if they exceed one chunk of a cursor.
+    pub(super) fn range(&mut self, index: &str, range: &Value, limit: u64) -> Result<Vec<Job>> {
+        let cursor = self.tx.open(&Wanted {
+            table: &self.table,
+            index,
+            range: &range.to_string(),
+            descending: false,
+            limit: Some(limit),
+        })?;
+        let rows = self.tx.next(cursor, limit)?;
+        self.tx.close(cursor)?;
+        serde_json::from_str(&rows).map_err(|_| damaged(&self.table, "?"))
+    }
+
+    pub(super) fn insert(&mut self, job: &Job) -> Result<String> {
+        let id = self.write(job, Transaction::insert)?;
+        self.count(None, Some(job))?;
+        Ok(id)
+    }
+
+    pub(super) fn update(&mut self, old: &Job, mut new: Job) -> Result<()> {
+        if let Some(error) = &mut new.error {
+            error.truncate(error.floor_char_boundary(ERROR_BYTES));
+        }
+        if self.is_cron() {
+            return self.tx.put(
+                Space::Meta,
+                cron::key(self.name),
+                Some(encode(&new)?.into()),
+            );
+        }
+        self.write(&new, |tx, table, row| tx.replace(table, &old.id, row))?;
+        self.count(Some(old), Some(&new))
+    }
+
+    pub(super) fn delete(&mut self, job: &Job) -> Result<()> {
+        self.tx.delete(&self.table, &job.id)?;
+        self.count(Some(job), None)
+    }
+
+    /// Lifts the row size limit: payloads have their own, and a message that outgrew the limit
+    /// when it was claimed would block its queue.
+    fn write<T>(
+        &mut self,
+        job: &Job,
+        write: impl FnOnce(&mut Transaction, &str, &str) -> Result<T>,
+    ) -> Result<T> {
+        let row = encode(job)?;
+        let limit = std::mem::replace(&mut self.tx.limits.record_bytes, u64::MAX);
+        let written = write(self.tx, &self.table, &row);
+        self.tx.limits.record_bytes = limit;
+        written
+    }
+
+    fn count(&mut self, old: Option<&Job>, new: Option<&Job>) -> Result<()> {
+        let change = Counts::change(old, new);
+        if change == Counts::default() {
+            return Ok(());
+        }
+        let key = counts::key(&self.table, self.tx.stamp.revision);
+        let shard = change.plus(self.tx.read(Space::Meta, &key)?)?;
+        self.tx.put(Space::Meta, key, Some(shard.encode()))
+    }
+}
+
+fn encode(job: &Job) -> Result<String> {
+    Ok(serde_json::to_string(job).map_err(|why| why.to_string())?)
+}

@@ -1,0 +1,267 @@
+//! `flower timers` and `flower queues`.
+
+use clap::{Args, Subcommand};
+use flower_api::{
+    admin::{Endpoint, path},
+    jobs::{Changed, Filter, Job, Kind, MAX_PAGE, Page, Selection, Summary},
+    transport::{AdminRequest, AdminTransport, Patience},
+};
+use serde::de::DeserializeOwned;
+
+use super::{AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::showing};
+
+#[derive(Debug, Args)]
+#[command(mut_args = |arg: clap::Arg| arg.global(true))]
+pub(super) struct JobsArgs {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    at: AdminTarget,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// List the jobs of one timer or queue, oldest first.
+    List(ListArgs),
+    /// Delete jobs.
+    Cancel(ChangeArgs),
+    /// Make jobs due now and reset their attempts. This ends any lease on them.
+    Retry(ChangeArgs),
+}
+
+#[derive(Debug, Args)]
+struct ListArgs {
+    /// The declared name; without it, show a summary of all declarations.
+    name: Option<String>,
+    /// Only jobs that have used all their attempts.
+    #[arg(long, requires = "name")]
+    failed: bool,
+    /// Only the job with this key.
+    #[arg(long, requires = "name", conflicts_with = "failed")]
+    key: Option<String>,
+    /// Start after this id.
+    #[arg(long, requires = "name", value_name = "ID")]
+    after: Option<String>,
+    /// Show at most this many jobs, up to 1000.
+    #[arg(long, requires = "name", default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=MAX_PAGE))]
+    limit: u64,
+}
+
+#[derive(Debug, Args)]
+struct ChangeArgs {
+    /// The declared name.
+    name: String,
+    #[command(flatten)]
+    which: Which,
+}
+
+#[derive(Debug, Args)]
+#[group(required = true, multiple = false)]
+struct Which {
+    /// The job with this id.
+    #[arg(long)]
+    id: Option<String>,
+    /// The job with this key.
+    #[arg(long)]
+    key: Option<String>,
+    /// Every job that has used all its attempts.
+    #[arg(long)]
+    failed: bool,
+    /// Every job.
+    #[arg(long)]
+    all: bool,
+}
+
+fn filter(id: Option<String>, key: Option<String>, failed: bool) -> Filter {
+    let many = if failed { Filter::Failed } else { Filter::All };
+    id.map(Filter::Id).or(key.map(Filter::Key)).unwrap_or(many)
+}
+
+/// Runs a command for `kind`. Timers include cron schedules.
+pub(super) async fn jobs(kind: Kind, args: JobsArgs, output: Output) -> Result<(), Failure> {
+    let (client, at) = args.at.client()?;
+    let request = client.exchange(&at, AdminRequest::get(path::JOBS));
+    let mut declared: Vec<Summary> = showing("querying the node", request).await?.decoded(&at)?;
+    declared.retain(|one| (one.declaration.kind == Kind::Queue) == (kind == Kind::Queue));
+    let session = Session {
+        client,
+        at,
+        kind,
+        declared,
+        output,
+    };
+    match args.action {
+        None => session.summarize(),
+        Some(Action::List(args)) => session.list(args).await,
+        Some(Action::Cancel(args)) => session.change(path::JOBS_CANCEL, "Cancelled", args).await,
+        Some(Action::Retry(args)) => session.change(path::JOBS_RETRY, "Rescheduled", args).await,
+    }
+}
+
+struct Session {
+    client: AdminClient,
+    at: Endpoint,
+    kind: Kind,
+    declared: Vec<Summary>,
+    output: Output,
+}
+
+impl Session {
+    async fn post<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        selection: &Selection,
+    ) -> Result<T, Failure> {
+        let (kind, name) = (self.kind, &selection.name);
+        if !self.declared.iter().any(|one| one.name == *name) {
+            let why =
+                format!("the application has no {kind} '{name}'; `flower {kind}s` lists them");
+            return Err(Failure::refused(why));
+        }
+        let request = AdminRequest::with(&self.at, path, Patience::Long, selection)?;
+        Ok(self
+            .client
+            .exchange(&self.at, request)
+            .await?
+            .decoded(&self.at)?)
+    }
+
+    fn summarize(&self) -> Result<(), Failure> {
+        match self.output {
+            Output::Json => return print::json(&self.declared),
+            _ if self.declared.is_empty() => {
+                print::line(format!("No {}s are declared.", self.kind))
+            }
+            _ => {
+                let head = ["NAME", "KIND", "NEXT DUE", "OVERDUE", "PENDING", "FAILED"];
+                print::line(print::table(
+                    &head,
+                    self.declared.iter().map(summary_row).collect(),
+                    3,
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    async fn list(&self, args: ListArgs) -> Result<(), Failure> {
+        let Some(name) = args.name else {
+            return self.summarize();
+        };
+        let selection = Selection {
+            name,
+            filter: filter(None, args.key, args.failed),
+            after: args.after,
+            limit: Some(args.limit),
+        };
+        let page: Page =
+            showing("querying the node", self.post(path::JOBS_LIST, &selection)).await?;
+        if self.output == Output::Json {
+            return print::json(&page);
+        }
+        let head = [
+            "ID",
+            "KEY",
+            "STATE",
+            "DUE",
+            "ATTEMPTS",
+            "PAYLOAD",
+            "LAST ERROR",
+        ];
+        print::line(print::table(
+            &head,
+            page.jobs.iter().map(job_row).collect(),
+            head.len(),
+        ));
+        if let Some(next) = page.next {
+            print::line(format!("There are more; continue with --after {next}"));
+        }
+        Ok(())
+    }
+
+    async fn change(
+        &self,
+        path: &'static str,
+        verb: &str,
+        args: ChangeArgs,
+    ) -> Result<(), Failure> {
+        let mut selection = Selection {
+            name: args.name,
+            filter: filter(args.which.id, args.which.key, args.which.failed),
+            after: None,
+            limit: None,
+        };
+        let mut count = 0;
+        let pages = async {
+            loop {
+                let changed: Changed = self.post(path, &selection).await?;
+                count += changed.count;
+                selection.after = changed.next;
+                if selection.after.is_none() {
+                    return Ok::<_, Failure>(());
+                }
+            }
+        };
+        showing("updating jobs", pages).await?;
+        if let (0, Filter::Id(which) | Filter::Key(which)) = (count, &selection.filter) {
+            let name = &selection.name;
+            return Err(Failure::refused(format!(
+                "{name} has no job '{which}'; it may have finished"
+            )));
+        }
+        match self.output {
+            Output::Json => return print::json(&serde_json::json!({ "count": count })),
+            Output::Text if count == 1 => print::line(format!("{verb} 1 job.")),
+            Output::Text => print::line(format!("{verb} {count} jobs.")),
+        }
+        Ok(())
+    }
+}
+
+fn summary_row(summary: &Summary) -> Vec<String> {
+    let declaration = &summary.declaration;
+    let zone = declaration.time_zone.as_deref().unwrap_or("UTC");
+    vec![
+        summary.name.clone(),
+        match &declaration.schedule {
+            Some(schedule) => format!("cron {schedule} ({zone})"),
+            None => declaration.kind.to_string(),
+        },
+        time(summary.next_due_at),
+        format!("{} s", summary.overdue_ms / 1_000),
+        summary.pending.to_string(),
+        summary.failed.to_string(),
+    ]
+}
+
+fn job_row(job: &Job) -> Vec<String> {
+    let now = jiff::Timestamp::now().as_millisecond() as u64;
+    let state = match job.due_at {
+        None => "failed",
+        Some(at) if at <= now => "due",
+        Some(_) if job.token.is_some() => "leased",
+        Some(_) => "waiting",
+    };
+    vec![
+        brief(Some(&job.id)),
+        brief(job.key.as_deref()),
+        state.to_owned(),
+        time(job.due_at),
+        job.attempts.to_string(),
+        brief(job.payload.as_ref().map(ToString::to_string).as_deref()),
+        brief(job.error.as_deref()),
+    ]
+}
+
+fn time(ms: Option<u64>) -> String {
+    let time = ms.and_then(|ms| jiff::Timestamp::from_millisecond(ms as i64).ok());
+    time.map_or_else(|| "-".to_owned(), |time| format!("{time:.0}"))
+}
+
+/// The start of the first line.
+fn brief(text: Option<&str>) -> String {
+    match text.and_then(|text| text.lines().next()).unwrap_or("-") {
+        line if line.chars().count() > 60 => format!("{line:.59}…"),
+        line => line.to_owned(),
+    }
+}

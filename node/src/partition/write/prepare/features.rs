@@ -1,0 +1,42 @@
+//! Keeps a command from committing before the group has reached its feature level.
+
+use flower_api::{admin::code, features::FeatureLevel, wire::Problem};
+use flower_engine::{
+    PatchBuilder, Space, View, ViewError,
+    key::meta,
+    sequencer::{Prepared, Work},
+};
+
+use super::{number, refuse};
+
+fn is_enabled(view: &dyn View, level: FeatureLevel) -> Result<bool, ViewError> {
+    Ok(level == FeatureLevel::BASE || number(view, meta::FEATURE_LEVEL)? >= level.0.into())
+}
+
+/// Runs after all other checks, so that an invalid command never raises the level.
+pub(super) fn gate(
+    view: &dyn View,
+    work: &Work,
+    prepared: Prepared,
+) -> Result<Prepared, ViewError> {
+    let level = work.feature_level();
+    if !matches!(prepared, Prepared::Commit { .. }) || is_enabled(view, level)? {
+        return Ok(prepared);
+    }
+    let detail = format!("{level} is not enabled yet; retry the request");
+    Ok(refuse(
+        Problem::new(503, code::UPGRADE_REQUIRED, "Upgrade required", detail).retryable(),
+    ))
+}
+
+pub(super) fn enable(view: &dyn View, level: FeatureLevel) -> Result<PatchBuilder, ViewError> {
+    let mut patch = PatchBuilder::new();
+    if !is_enabled(view, level)? {
+        patch.put(
+            Space::Meta,
+            meta::FEATURE_LEVEL,
+            u64::from(level.0).to_be_bytes().to_vec(),
+        );
+    }
+    Ok(patch)
+}

@@ -1,0 +1,189 @@
+//! Submits due timers and cron runs to the sequencer while this node leads.
+//!
+//! The schedule lives in the state; memory holds only the runs in progress. If the application
+//! declares no timers, this task sleeps until the next deployment or election.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use flower_api::{Revision, jobs::Kind, wire::code};
+use flower_engine::{
+    Deployment, Space, View, ViewError,
+    deploy::{self, ActiveCache},
+    jobs::{self, Command, Due},
+    key::meta,
+    sequencer::{Reply, Work},
+};
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
+
+use super::route::Router;
+use crate::{
+    consensus::Consensus,
+    env::{Env, Fatal},
+    metrics::Metrics,
+};
+
+/// Concurrent runs after an election or a run that exceeded a limit. Each success allows one
+/// more, so handlers that time out cannot fill the sequencer's queue.
+const MIN_RUNS: usize = 2;
+const MAX_RUNS: usize = 256;
+/// How long a run may wait and take.
+const RUN_LIMIT: Duration = Duration::from_secs(120);
+/// The pause after a run that could not start, for example for lack of disk space.
+const RETRY: Duration = Duration::from_millis(250);
+/// The longest sleep while a timer is pending, which bounds lateness after a clock step.
+const MAX_SLEEP_MS: u64 = 60_000;
+
+pub(crate) struct Scheduler {
+    pub env: Env,
+    pub consensus: Consensus,
+    pub router: Router,
+    pub metrics: Arc<Metrics>,
+    /// Capacity of the sequencer's queue; timers use at most a quarter of it.
+    pub queue: usize,
+}
+
+enum Ran {
+    Committed,
+    OverBudget,
+    Other,
+}
+
+impl Scheduler {
+    pub fn start(self) {
+        self.env.tasks.clone().spawn("scheduler", self.run());
+    }
+
+    async fn run(self) -> Result<(), Fatal> {
+        let mut leadership = self.consensus.leadership();
+        loop {
+            let leads = leadership.borrow_and_update().is_some();
+            tokio::select! {
+                biased;
+                () = self.env.tasks.stopping() => return Ok(()),
+                Ok(()) = leadership.changed() => {}
+                Err(error) = self.lead(), if leads => return Err(Fatal::new(error.to_string())),
+            }
+        }
+    }
+
+    async fn lead(&self) -> Result<(), ViewError> {
+        let (mut applied, mut deployments) =
+            (self.consensus.applied(), self.consensus.deployments());
+        let (mut schedule, mut runs) = (Schedule::default(), FuturesUnordered::new());
+        let mut width = MIN_RUNS;
+        loop {
+            let index = applied
+                .borrow_and_update()
+                .position
+                .map_or(0, |at| at.index);
+            let deploying = index < *deployments.borrow_and_update();
+            let now = self.env.clock.wall_ms();
+            let room = width.saturating_sub(runs.len());
+            let (due, next) = schedule.take_due(&*self.consensus.view(), now, room)?;
+            for due in due {
+                runs.push(async move { (self.fire(&due).await, due) });
+            }
+            let sleep = Duration::from_millis(next.map_or(0, |at| (at - now).min(MAX_SLEEP_MS)));
+            let mut finished = tokio::select! {
+                biased;
+                Some(run) = runs.next() => Some(run),
+                Ok(()) = deployments.changed() => None,
+                Ok(()) = applied.changed(), if deploying || schedule.deployment.is_some() => None,
+                () = self.env.sleep(sleep), if next.is_some() => None,
+                else => return Ok(()),
+            };
+            while let Some((ran, due)) = finished {
+                schedule.running.remove(&due);
+                width = match ran {
+                    Ran::Committed => (width + 1).min((self.queue / 4).clamp(1, MAX_RUNS)),
+                    Ran::OverBudget => MIN_RUNS,
+                    Ran::Other => width,
+                };
+                finished = runs.next().now_or_never().flatten();
+            }
+        }
+    }
+
+    async fn fire(&self, due: &Due) -> Ran {
+        let submit = |work| self.router.lead(work, self.env.clock.mono() + RUN_LIMIT);
+        if !self.consensus.without_room().is_empty() {
+            return self.pause().await;
+        }
+        let problem = match submit(Work::Fire(due.clone())).await {
+            Ok(Reply::Jobs(changed)) if changed.count > 0 => {
+                let late_ms = self.env.clock.wall_ms().saturating_sub(due.at);
+                self.metrics.timers.committed(late_ms);
+                return Ran::Committed;
+            }
+            Ok(_) => return Ran::Other,
+            // Not the handler's fault, so it does not count as an attempt.
+            Err(problem) if problem.retryable => return self.pause().await,
+            Err(problem) => problem,
+        };
+        tracing::warn!(target: "app", function = due.name, timer = due.id, "{}", problem.detail);
+        self.metrics.timers.failed();
+        match submit(Work::Jobs(Command::Fail(due.clone(), problem.detail))).await {
+            Ok(_) if problem.code == code::BUDGET => Ran::OverBudget,
+            Ok(Reply::Jobs(changed)) if changed.count > 0 => Ran::Other,
+            _ => self.pause().await,
+        }
+    }
+
+    async fn pause(&self) -> Ran {
+        self.env.sleep(RETRY).await;
+        Ran::Other
+    }
+}
+
+#[derive(Default)]
+struct Schedule {
+    active: ActiveCache,
+    loaded: Option<(Arc<str>, Revision)>,
+    /// The active deployment, if it declares timers.
+    deployment: Option<Arc<Deployment>>,
+    running: BTreeSet<Due>,
+}
+
+impl Schedule {
+    /// Marks up to `room` due timers as running and returns them, with the next time to look.
+    fn take_due(
+        &mut self,
+        view: &dyn View,
+        now: u64,
+        room: usize,
+    ) -> Result<(Vec<Due>, Option<u64>), ViewError> {
+        let active = self.active.get(view)?;
+        if active != self.loaded {
+            self.deployment = deploy::current(view)?.filter(|d| timers(d).next().is_some());
+            self.loaded = active;
+        }
+        let (mut found, mut next) = (Vec::new(), None::<u64>);
+        if let Some(deployment) = &self.deployment
+            && room > 0
+            && view.get(Space::Meta, meta::IMPORTING)?.is_none()
+        {
+            for name in timers(deployment) {
+                let limit = found.len() + room;
+                jobs::upcoming(view, deployment, name, |due| {
+                    if due.at > now {
+                        next = Some(next.map_or(due.at, |at| at.min(due.at)));
+                        return false;
+                    }
+                    if !self.running.contains(&due) {
+                        found.push(due);
+                    }
+                    found.len() < limit
+                })?;
+            }
+        }
+        found.sort();
+        found.truncate(room);
+        self.running.extend(found.iter().cloned());
+        Ok((found, next))
+    }
+}
+
+fn timers(deployment: &Deployment) -> impl Iterator<Item = &String> {
+    let all = deployment.manifest.jobs.iter();
+    all.filter_map(|(name, declaration)| (declaration.kind != Kind::Queue).then_some(name))
+}
