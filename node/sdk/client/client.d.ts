@@ -78,6 +78,46 @@ export interface WatchOptions {
   onError?: (error: FlowerError, seen: Seen) => void;
 }
 
+/** The right to process a message. Each claim of a message has a higher token than the last. */
+export interface Lease {
+  id: string;
+  token: number;
+}
+
+/** A claimed queue message. */
+export interface Message<Body = Json> {
+  /** The same for every delivery of the message. */
+  id: string;
+  key: string | null;
+  body: Body;
+  /** 1 for the first delivery. */
+  attempt: number;
+  lease: Lease;
+  /** When the lease expires unless it is extended, in milliseconds since 1970. */
+  expiresAt: number;
+}
+
+export interface WorkContext {
+  /** Aborts when the lease is lost. */
+  signal: AbortSignal;
+  /**
+   * Calls a mutation with `args` and `lease`, in place of the automatic acknowledgement. The
+   * mutation must acknowledge or release the message.
+   */
+  complete<T = Json>(mutation: string, args?: object): Promise<T>;
+}
+
+export interface WorkOptions {
+  /** How many messages to process at once; 1 by default. */
+  concurrency?: number;
+  /** The lease duration; the queue's by default. The worker renews it while the handler runs. */
+  leaseMs?: number;
+  /** Stops claiming messages. Running handlers finish first. */
+  signal?: AbortSignal;
+  /** Called when a handler or a call fails. Defaults to `console.error`. */
+  onError?: (error: unknown, message?: Message<unknown>) => void;
+}
+
 export interface Client {
   /** Highest revision that this client has seen. */
   readonly revision: number;
@@ -94,7 +134,16 @@ export interface Client {
     onValue: (value: T, seen: Seen) => void,
     options?: WatchOptions,
   ): () => void;
-  /** Cancels all watches and calls. */
+  /**
+   * Processes the messages of an exported queue until stopped. A message is acknowledged when
+   * the handler returns, and released for a retry when it throws.
+   */
+  work<Body = Json>(
+    queue: string,
+    handler: (message: Message<Body>, context: WorkContext) => unknown,
+    options?: WorkOptions,
+  ): Promise<void>;
+  /** Cancels all watches, workers and calls. */
   close(): void;
 }
 
@@ -112,7 +161,12 @@ type Sent<T> = T extends undefined | void ? null : T;
 type Rest<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];
 
 /** A client typed with an application's function names, arguments and results. */
-export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "watch"> {
+export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "watch" | "work"> {
+  work<K extends Names<App, "queue">>(
+    queue: K,
+    handler: (message: Message<Args<App, "queue", K>>, context: WorkContext) => unknown,
+    options?: WorkOptions,
+  ): Promise<void>;
   query<K extends Names<App, "query">>(
     name: K,
     ...rest: Rest<Args<App, "query", K>, QueryOptions>

@@ -386,6 +386,16 @@ class Client {
     }
   }
 
+  async work(queue, handler, options = {}) {
+    checkOptions("work", options, ["concurrency", "leaseMs", "signal", "onError"]);
+    const { concurrency, leaseMs, signal, onError } = options;
+    // Loaded on demand, so that a page without workers needs only this file.
+    const { QueueWorker } = await import("./worker.js");
+    const worker = new QueueWorker(this, queue, handler, { concurrency, leaseMs, onError });
+    const stop = linked([this.#closing.signal, signal]);
+    await worker.run(stop.signal).finally(stop.end);
+  }
+
   close() {
     const closed = new FlowerError("the client is closed", { code: "closed" });
     this.#closing.abort(closed);

@@ -43,6 +43,7 @@ const options = {
   Options: (given) => client.connect("http://node", given),
   QueryOptions: (given) => db.query("q", {}, given),
   MutateOptions: (given) => db.mutate("m", {}, given),
+  WorkOptions: (given) => db.work("q", nothing, given),
   WatchOptions: (given) => db.watch("q", {}, nothing, given),
 };
 for (const [name, call] of Object.entries(options)) {
