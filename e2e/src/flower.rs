@@ -24,6 +24,9 @@ pub const LEDGER: &str = include_str!("../apps/ledger.js");
 /// The same with derived values and an index over them.
 pub const BOARD: &str = include_str!("../apps/board.js");
 
+/// A timer, a cron schedule and a queue, to append to another application.
+pub const JOBS: &str = include_str!("../apps/jobs.js");
+
 /// One FlowerCluster in a test's namespace.
 #[derive(Clone)]
 pub struct Flower {

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::Test;
 use crate::cluster::Scene;
 use crate::deploy::OPERATOR_NAMESPACE;
-use crate::flower::Flower;
+use crate::flower::{Flower, JOBS, LEDGER};
 use crate::net::PROMETHEUS_PORT;
 use crate::paths::root;
 use crate::progress::wait_for;
@@ -28,9 +28,8 @@ pub const TEST: Test = Test {
 
 async fn run(scene: Scene) -> Result<String> {
     let flower = Flower::new(&scene, "db");
-    flower
-        .apply(json!({"replicas": 3, "monitoring": {"podMonitor": true}}))
-        .await?;
+    let spec = json!({"replicas": 3, "monitoring": {"podMonitor": true}});
+    flower.apply_app(&format!("{LEDGER}{JOBS}"), spec).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
     let promised = promised()?;

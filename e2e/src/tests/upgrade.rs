@@ -1,4 +1,5 @@
-//! A cluster created by the previous release is upgraded and rolled back under load.
+//! A cluster created by the previous release is upgraded and rolled back under load. It is then
+//! upgraded again and uses its first timer, which locks the previous release out.
 
 use std::time::Duration;
 
@@ -9,14 +10,16 @@ use super::{Test, loaded::Load};
 use crate::cluster::Scene;
 use crate::deploy::{CRDS, OPERATOR, OPERATOR_NAMESPACE, install};
 use crate::flavor::Flavor::{self, Previous, Release};
-use crate::flower::Flower;
+use crate::flower::{Flower, JOBS};
+use crate::paths::target;
 use crate::progress::{step, wait_for};
+use crate::workload::Caller;
 
 /// The test.
 pub const TEST: Test = Test {
     name: "upgrade",
     in_ci: false,
-    what: "CRD, operator and image go from the previous release to this one and back under load, with a snapshot each way",
+    what: "CRD, operator and image go from the previous release to this one and back under load, with a snapshot each way, then up again to a first timer",
     run: |scene| Box::pin(run(scene)),
 };
 
@@ -40,7 +43,61 @@ async fn run(scene: Scene) -> Result<String> {
     install_crd(&scene, Previous).await?;
     step("snapshot from new to old", snapshot_from(&flower, Release)).await?;
     load.flows().await?;
+
+    install_crd(&scene, Release).await?;
+    install_operator(&scene, Release).await?;
+    step("second image upgrade", roll(&flower, Release)).await?;
+    step("first timer", first_timer(&flower)).await?;
+    step("lock-out", previous_is_locked_out(&flower)).await?;
+    load.flows().await?;
     load.finish().await
+}
+
+async fn first_timer(flower: &Flower) -> Result<()> {
+    let app = crate::run::run(&target().join("debug/flower-load"), &["app"]).await?;
+    flower.bundle(&format!("{app}\n{JOBS}")).await?;
+    let (caller, args) = (Caller::of(flower).await?, json!({}));
+    wait_for("the timer has sent its message", LIMIT, || async {
+        let set = caller.mutate("remind", "first-timer", &args).await?;
+        ensure!(set.status == 200, "{}", set.body);
+        let next = caller.query("outbox.next", "fresh", &args).await?;
+        ensure!(next.is_object(), "the queue is empty");
+        Ok(())
+    })
+    .await
+}
+
+/// The previous release refuses a member's data and leaves it intact.
+async fn previous_is_locked_out(flower: &Flower) -> Result<()> {
+    let (scene, pod) = (&flower.scene, flower.follower().await?);
+    let member = flower.member(&pod).await?;
+    set_image(scene, &pod, &Previous.image("flower")).await?;
+    wait_for("the previous release refuses to start", LIMIT, || async {
+        let log = scene
+            .cluster
+            .kubectl(&["-n", &scene.namespace, "logs", &pod])
+            .await?;
+        ensure!(
+            log.contains("identity.json has format 2"),
+            "no refusal in the log"
+        );
+        Ok(())
+    })
+    .await?;
+    let image = Release.image("flower");
+    set_image(scene, &pod, &image).await?;
+    wait_for("the member is back with its data", LIMIT, || async {
+        all_run(&flower.pods().await?, &image)?;
+        ensure!(flower.member(&pod).await? == member, "it was replaced");
+        Ok(())
+    })
+    .await
+}
+
+async fn set_image(scene: &Scene, pod: &str, image: &str) -> Result<()> {
+    let (object, change) = (format!("pod/{pod}"), format!("*={image}"));
+    let args = ["-n", &scene.namespace, "set", "image", &object, &change];
+    scene.cluster.kubectl(&args).await.map(drop)
 }
 
 async fn install_crd(scene: &Scene, flavor: Flavor) -> Result<()> {
@@ -115,11 +172,7 @@ fn all_run(pods: &[Value], image: &str) -> Result<()> {
 async fn snapshot_from(flower: &Flower, sender: Flavor) -> Result<()> {
     let (scene, image) = (&flower.scene, sender.image("flower"));
     for pod in [flower.pod(0), flower.pod(1)] {
-        let (object, change) = (format!("pod/{pod}"), format!("*={image}"));
-        scene
-            .cluster
-            .kubectl(&["-n", &scene.namespace, "set", "image", &object, &change])
-            .await?;
+        set_image(scene, &pod, &image).await?;
         wait_for(
             "the pod runs the sender with a purged log",
             LIMIT,

@@ -84,7 +84,11 @@ fn taken(base: u16) -> bool {
 
 /// `flower` with these arguments.
 pub fn flower(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_flower"));
+    command(None, args)
+}
+
+fn command(program: Option<&Path>, args: &[&str]) -> Command {
+    let mut command = Command::new(program.unwrap_or(env!("CARGO_BIN_EXE_flower").as_ref()));
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("FLOWER_")) {
         command.env_remove(name);
     }
@@ -159,6 +163,8 @@ pub struct Node {
     pub base: u16,
     /// Shown at its admin API.
     pub admin_token: Option<String>,
+    /// Another executable to use from the next restart.
+    pub program: Option<PathBuf>,
     /// The loopback address, as written in a URL.
     host: &'static str,
     dir: PathBuf,
@@ -190,6 +196,7 @@ impl Node {
             admin_token: admin_token.map(str::to_owned),
             dir: dir.join(name),
             process: None,
+            program: None,
         };
         node.restart(more);
         node
@@ -202,13 +209,16 @@ impl Node {
             .open(self.dir.with_extension("log"));
         let log = log.unwrap();
         let port = |n: u16| (self.base + n).to_string();
-        let mut command = flower(&[
-            "serve",
-            "--listen",
-            self.host,
-            "--memory-limit-bytes",
-            "512Mi",
-        ]);
+        let mut command = command(
+            self.program.as_deref(),
+            &[
+                "serve",
+                "--listen",
+                self.host,
+                "--memory-limit-bytes",
+                "512Mi",
+            ],
+        );
         command
             .args(["--data", self.dir.to_str().unwrap()])
             .args(["--name", self.dir.file_name().unwrap().to_str().unwrap()])

@@ -4,6 +4,7 @@
 
 pub mod bounds;
 pub mod derived;
+pub mod jobs;
 pub mod leaders;
 pub mod members;
 pub mod observer;

@@ -1,0 +1,182 @@
+//! Timers and leases under power cuts, partitions and clock steps, which begin while the feature
+//! level is being raised. `JOB_SEEDS=N` runs more seeds.
+
+use std::{cell::Cell, rc::Rc, time::Duration};
+
+use flower_api::admin::{AdminApi, Deploy};
+use flower_load::target::Ended;
+use flower_sim::{
+    check::jobs::{Event, violation},
+    cluster::{Cluster, endpoint, fence},
+    entropy,
+    node::NodeLimits,
+    stage::{HOSTS, Stage, hosts},
+};
+use rand::{Rng, rngs::StdRng};
+use serde_json::json;
+
+const APP: &str = include_str!("../../tests/jobs/app.js");
+const JOBS: u64 = 150;
+
+async fn sleep(ms: u64) {
+    tokio::time::sleep(Duration::from_millis(ms)).await;
+}
+
+async fn deploy(cluster: &Cluster) {
+    loop {
+        let (leader, report) = cluster.leader(&hosts()).await;
+        let call = Deploy {
+            fence: fence(&report),
+            source: APP.into(),
+            managed_by: None,
+        };
+        if cluster
+            .admin()
+            .deploy(&endpoint(&leader), &call)
+            .await
+            .is_ok()
+        {
+            return;
+        }
+        sleep(100).await;
+    }
+}
+
+/// Sets timers three at a time, and races a cancellation against one of them.
+async fn produce(cluster: &Cluster, mut rng: StdRng) {
+    for n in (0..JOBS).step_by(3) {
+        let args = json!({"from": n, "to": n + 3, "afterMs": rng.random_range(0..400)});
+        cluster
+            .write(&hosts(), "start", &format!("start-{n}"), &args)
+            .await;
+        sleep(rng.random_range(0..300)).await;
+        cluster
+            .write(
+                &hosts(),
+                "cancel",
+                &format!("cancel-{n}"),
+                &json!({ "n": n }),
+            )
+            .await;
+    }
+}
+
+/// Claims messages, and sometimes abandons, releases, extends or outlives the lease.
+async fn consume(cluster: Cluster, mut rng: StdRng, stale: Rc<Cell<u64>>) {
+    loop {
+        sleep(50).await;
+        let (host, key) = (
+            HOSTS[rng.random_range(0..3)],
+            rng.random::<u64>().to_string(),
+        );
+        let claim = cluster
+            .mutate(host, "claim", &key, &json!({"leaseMs": 300}))
+            .await;
+        let args = match claim {
+            Ended::Result { value, .. } if value[0].is_object() => {
+                json!({"lease": value[0]["lease"]})
+            }
+            _ => continue,
+        };
+        let (first, last) = (format!("{key}-1"), format!("{key}-2"));
+        match rng.random_range(0..10) {
+            0 => continue,
+            1 => drop(cluster.mutate(host, "mail.release", &first, &args).await),
+            2 => drop(cluster.mutate(host, "mail.extend", &first, &args).await),
+            3 | 4 => sleep(rng.random_range(250..600)).await,
+            _ => {}
+        }
+        if let Ended::Problem(problem) = cluster.mutate(host, "finish", &last, &args).await {
+            assert!(
+                problem.retryable || problem.code == "stale-lease",
+                "{problem}"
+            );
+            stale.set(stale.get() + u64::from(!problem.retryable));
+        }
+    }
+}
+
+fn pass(stage: &mut Stage, ms: u64) {
+    stage.pass(Duration::from_millis(ms), |_| false).unwrap();
+}
+
+fn inject_fault(stage: &mut Stage, rng: &mut StdRng) {
+    let leader = stage.leader();
+    let others: Vec<&str> = HOSTS.into_iter().filter(|host| *host != leader).collect();
+    match rng.random_range(0..5) {
+        0 => stage.cut(&leader, &others),
+        1 => stage.world.places[&leader]
+            .controls
+            .set_wall(rng.random_range(-2_000..2_000)),
+        2 => HOSTS.iter().for_each(|host| stage.world.crash(host, true)),
+        _ => stage.world.crash(&leader, rng.random()),
+    }
+    pass(stage, rng.random_range(100..2_000));
+    stage.reach(&leader, &others);
+    HOSTS.iter().for_each(|host| stage.world.start(host));
+    pass(stage, rng.random_range(1_000..3_000));
+}
+
+fn simulate(seed: u64) -> Vec<Event> {
+    let mut stage = Stage::with(seed, NodeLimits::small_log());
+    let (produced, stale) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(0)));
+    for name in ["producer", "worker1", "worker2", "worker3"] {
+        let (audit, rng) = (
+            stage.world.audit.clone(),
+            stage.world.seeds.child(name).rng(),
+        );
+        let (produced, stale) = (produced.clone(), stale.clone());
+        stage.world.spawn(name, async move {
+            let cluster = Cluster::new(name, &audit);
+            if name != "producer" {
+                return consume(cluster, rng, stale).await;
+            }
+            deploy(&cluster).await;
+            produce(&cluster, rng).await;
+            produced.set(true);
+        });
+    }
+    let mut rng = stage.world.seeds.child("faults").rng();
+    pass(&mut stage, rng.random_range(10..150));
+    for _ in 0..20 {
+        if !produced.get() {
+            inject_fault(&mut stage, &mut rng);
+        }
+    }
+    let events = stage.world.script(|name, audit| async move {
+        let (cluster, mut events) = (Cluster::new(&name, &audit), Vec::new());
+        for _ in 0..120 {
+            let rows = cluster.read(&hosts(), "events", "fresh", &json!({})).await;
+            events = serde_json::from_value(rows).unwrap();
+            if violation(&events, JOBS).is_none() {
+                break;
+            }
+            sleep(1_000).await;
+        }
+        events
+    });
+    stage.world.same_state(&hosts());
+    assert!(stale.get() > 0, "seed {seed} never used a stale lease");
+    events
+}
+
+#[test]
+fn every_job_takes_effect_once() {
+    let seeds = std::env::var("JOB_SEEDS").map_or(3, |n| n.parse().unwrap());
+    for seed in 1..=seeds {
+        let events = entropy::with_seed(seed, move || simulate(seed));
+        assert_eq!(violation(&events, JOBS), None, "seed {seed}");
+
+        // The checker must notice a lost event, a repeated event and a stale token.
+        let at = |kind| events.iter().position(|event| event.kind == kind).unwrap();
+        let [mut lost, mut repeated, mut stale] = [(); 3].map(|()| events.clone());
+        lost.remove(at("finished"));
+        repeated.insert(0, events[at("fired")].clone());
+        stale[at("finished")].token = Some(0);
+        assert!(
+            [lost, repeated, stale]
+                .iter()
+                .all(|bad| violation(bad, JOBS).is_some())
+        );
+    }
+}
