@@ -93,3 +93,46 @@ groups:
           summary: The Flower operator is down
           description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
           runbook_url: RUNBOOKS/FlowerOperatorDown.md
+      # Every member reports on timers and queues. The minimum ignores a member that lags.
+      - alert: FlowerTimersLate
+        expr: min by (namespace, flower_cluster, timer) (flower_timer_overdue_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Timer {{ $labels.timer }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is late
+          description: A due timer has not run for more than a minute.
+          runbook_url: RUNBOOKS/FlowerTimersLate.md
+      - alert: FlowerQueueStalled
+        expr: min by (namespace, flower_cluster, queue) (flower_queue_oldest_age_seconds) > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is stalled
+          description: An available message has waited more than ten minutes for a worker.
+          runbook_url: RUNBOOKS/FlowerQueueStalled.md
+      - alert: FlowerQueueBacklog
+        expr: |
+          min by (namespace, flower_cluster, queue) (flower_queue_messages{state="pending"}) > 100000
+          and
+          min by (namespace, flower_cluster, queue) (delta(flower_queue_messages{state="pending"}[15m])) > 0
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} keeps growing
+          description: The queue holds more than 100,000 pending messages.
+          runbook_url: RUNBOOKS/FlowerQueueBacklog.md
+      - alert: FlowerJobsFailed
+        expr: |
+          min by (namespace, flower_cluster, timer) (flower_timers{state="failed"}) > 0
+          or
+          min by (namespace, flower_cluster, queue) (flower_queue_messages{state="failed"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
+          description: They have used all their attempts and will not run again until they are retried.
+          runbook_url: RUNBOOKS/FlowerJobsFailed.md

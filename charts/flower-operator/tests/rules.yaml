@@ -192,3 +192,79 @@ tests:
               description: At the current growth, it will be full in 2d 0h 0m 0s.
               runbook_url: RUNBOOKS/FlowerDiskFillingUp.md
       - { eval_time: 75m, alertname: FlowerDiskFillingUp, exp_alerts: [] }
+  - name: TimersLate
+    interval: 1m
+    input_series:
+      - series: flower_timer_overdue_seconds{namespace="shop", flower_cluster="orders", pod="a", timer="mail"}
+        values: 0+60x60
+      - series: flower_timer_overdue_seconds{namespace="shop", flower_cluster="orders", pod="a", timer="healthy"}
+        values: 0x60
+      - series: flower_timer_overdue_seconds{namespace="shop", flower_cluster="orders", pod="lagging", timer="healthy"}
+        values: 0+60x60
+    alert_rule_test:
+      - { eval_time: 4m, alertname: FlowerTimersLate, exp_alerts: [] }
+      - eval_time: 40m
+        alertname: FlowerTimersLate
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, timer: mail }
+            exp_annotations:
+              summary: Timer mail of shop/orders is late
+              description: A due timer has not run for more than a minute.
+              runbook_url: RUNBOOKS/FlowerTimersLate.md
+  - name: QueueStalled
+    interval: 1m
+    input_series:
+      - series: flower_queue_oldest_age_seconds{namespace="shop", flower_cluster="orders", pod="a", queue="mail"}
+        values: 0+60x60
+      - series: flower_queue_oldest_age_seconds{namespace="shop", flower_cluster="orders", pod="a", queue="healthy"}
+        values: 0x60
+      - series: flower_queue_oldest_age_seconds{namespace="shop", flower_cluster="orders", pod="lagging", queue="healthy"}
+        values: 0+60x60
+    alert_rule_test:
+      - { eval_time: 4m, alertname: FlowerQueueStalled, exp_alerts: [] }
+      - eval_time: 40m
+        alertname: FlowerQueueStalled
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, queue: mail }
+            exp_annotations:
+              summary: Queue mail of shop/orders is stalled
+              description: An available message has waited more than ten minutes for a worker.
+              runbook_url: RUNBOOKS/FlowerQueueStalled.md
+  - name: QueueBacklog
+    interval: 1m
+    input_series:
+      - series: flower_queue_messages{namespace="shop", flower_cluster="orders", pod="a", queue="mail", state="pending"}
+        values: 100000+100x60
+      - series: flower_queue_messages{namespace="shop", flower_cluster="orders", pod="a", queue="healthy", state="pending"}
+        values: 0x60
+      - series: flower_queue_messages{namespace="shop", flower_cluster="orders", pod="lagging", queue="healthy", state="pending"}
+        values: 100000+100x60
+    alert_rule_test:
+      - { eval_time: 4m, alertname: FlowerQueueBacklog, exp_alerts: [] }
+      - eval_time: 40m
+        alertname: FlowerQueueBacklog
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, queue: mail }
+            exp_annotations:
+              summary: Queue mail of shop/orders keeps growing
+              description: The queue holds more than 100,000 pending messages.
+              runbook_url: RUNBOOKS/FlowerQueueBacklog.md
+  - name: JobsFailed
+    interval: 1m
+    input_series:
+      - series: flower_timers{namespace="shop", flower_cluster="orders", pod="a", timer="mail", state="failed"}
+        values: 0 1x60
+      - series: flower_timers{namespace="shop", flower_cluster="orders", pod="a", timer="healthy", state="failed"}
+        values: 0x60
+      - series: flower_timers{namespace="shop", flower_cluster="orders", pod="lagging", timer="healthy", state="failed"}
+        values: 0 1x60
+    alert_rule_test:
+      - { eval_time: 4m, alertname: FlowerJobsFailed, exp_alerts: [] }
+      - eval_time: 40m
+        alertname: FlowerJobsFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, timer: mail }
+            exp_annotations:
+              summary: Jobs of mail in shop/orders have failed
+              description: They have used all their attempts and will not run again until they are retried.
+              runbook_url: RUNBOOKS/FlowerJobsFailed.md

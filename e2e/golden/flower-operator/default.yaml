@@ -1878,6 +1878,298 @@ data:
          "mode": "multi"
         }
        }
+      },
+      {
+       "id": 36,
+       "type": "row",
+       "title": "Timers and queues",
+       "gridPos": {
+        "x": 0,
+        "y": 73,
+        "w": 24,
+        "h": 1
+       },
+       "collapsed": false,
+       "panels": []
+      },
+      {
+       "id": 37,
+       "type": "timeseries",
+       "title": "Timers",
+       "description": "Pending and failed timers and cron runs.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 74,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (timer, state) (flower_timers{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{timer}} {{state}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 38,
+       "type": "timeseries",
+       "title": "Timer runs",
+       "description": "Per second.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 74,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (outcome) (rate(flower_timer_runs_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "legendFormat": "{{outcome}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "ops",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 39,
+       "type": "timeseries",
+       "title": "Timer lateness",
+       "description": "Time from due to committed, and the age of timers that have not run yet.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 74,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_timer_lateness_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "legendFormat": "p99",
+         "refId": "A"
+        },
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (timer) (flower_timer_overdue_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{timer}} overdue",
+         "refId": "B"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 40,
+       "type": "timeseries",
+       "title": "Queue depth",
+       "description": "Pending messages include delayed and leased ones.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 82,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (queue, state) (flower_queue_messages{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{queue}} {{state}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 41,
+       "type": "timeseries",
+       "title": "Oldest message",
+       "description": "Longest time that an available message has waited for a worker.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 12,
+        "y": 82,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (queue) (flower_queue_oldest_age_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "legendFormat": "{{queue}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
       }
      ]
     }
@@ -4283,6 +4575,49 @@ spec:
             summary: The Flower operator is down
             description: No operator replica holds the Lease. Clusters keep serving, but are not repaired, scaled or updated.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOperatorDown.md
+        # Every member reports on timers and queues. The minimum ignores a member that lags.
+        - alert: FlowerTimersLate
+          expr: min by (namespace, flower_cluster, timer) (flower_timer_overdue_seconds) > 60
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: Timer {{ $labels.timer }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is late
+            description: A due timer has not run for more than a minute.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerTimersLate.md
+        - alert: FlowerQueueStalled
+          expr: min by (namespace, flower_cluster, queue) (flower_queue_oldest_age_seconds) > 600
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is stalled
+            description: An available message has waited more than ten minutes for a worker.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQueueStalled.md
+        - alert: FlowerQueueBacklog
+          expr: |
+            min by (namespace, flower_cluster, queue) (flower_queue_messages{state="pending"}) > 100000
+            and
+            min by (namespace, flower_cluster, queue) (delta(flower_queue_messages{state="pending"}[15m])) > 0
+          for: 30m
+          labels:
+            severity: warning
+          annotations:
+            summary: Queue {{ $labels.queue }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} keeps growing
+            description: The queue holds more than 100,000 pending messages.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQueueBacklog.md
+        - alert: FlowerJobsFailed
+          expr: |
+            min by (namespace, flower_cluster, timer) (flower_timers{state="failed"}) > 0
+            or
+            min by (namespace, flower_cluster, queue) (flower_queue_messages{state="failed"}) > 0
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
+            description: They have used all their attempts and will not run again until they are retried.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerJobsFailed.md
 ---
 # Source: flower-operator/templates/tests/cluster.yaml
 # `helm test` brings up a cluster of one replica with a small application, calls it through its
