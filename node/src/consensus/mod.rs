@@ -25,7 +25,7 @@ use std::{
     sync::{Arc, atomic::AtomicBool},
 };
 
-use flower_api::{MemberId, Revision, report::Disk};
+use flower_api::{MemberId, Revision, features::FeatureLevel, report::Disk};
 use flower_store::{LogPosition, StateStats, StateView};
 use rand::RngCore;
 use tokio::sync::watch;
@@ -113,7 +113,7 @@ impl Consensus {
     ) -> Result<Self, Fatal> {
         let (listener, listening) = listen(env, settings.listen).await?;
         let log = FlushedLog::new(env, me.member, log);
-        log.start_journal(false);
+        log.start_journal(me.feature_level() > FeatureLevel::BASE);
         let state = StateStore::new(env, state, log.clone(), settings.recent_bytes)
             .await
             .map_err(|e| Fatal::new(format!("cannot load the state: {e}")))?;

@@ -69,7 +69,8 @@ fn the_previous_release_works_until_the_first_timer() {
             .into(),
     );
     let switch = |node: &mut Node, program: &Option<std::path::PathBuf>| {
-        node.kill();
+        node.report("it answers", |_| true);
+        assert_eq!(node.stop(), Some(0));
         node.program.clone_from(program);
         node.restart(&[]);
     };
@@ -91,7 +92,8 @@ fn the_previous_release_works_until_the_first_timer() {
     switch(follower, &old);
     assert_ne!(follower.ended(), Some(0));
     assert!(follower.log().contains("format 2"), "{}", follower.log());
-    switch(follower, &None);
+    follower.program = None;
+    follower.restart(&[]);
     nodes[lead].set_timers(0..1, 0);
     assert_eq!(nodes[(lead + 1) % 3].events("fired", 1), [0]);
 
