@@ -21,6 +21,9 @@ const NAMES: [&str; 7] = [
     "budgets",
 ];
 
+/// The packages of the release images, so that the measured binary is the shipped one.
+const NODE: &str = "-p flower-node -p flower-operator --bin flower";
+
 /// Benchmark selection.
 #[derive(clap::Args)]
 pub struct Options {
@@ -88,20 +91,20 @@ async fn prepare(options: &Options) -> Result<Command> {
     }
     if options.wants("allocator") {
         let copy = release.join("flower-system-allocator");
-        build(&["--no-default-features"]).await?;
+        build(&format!("{NODE} --no-default-features")).await?;
         std::fs::copy(&flower, &copy)?;
         command.arg("--flower-system-allocator").arg(copy);
     }
-    build(&[]).await?;
+    build(NODE).await?;
+    build("-p flower-compare").await?;
     Ok(command)
 }
 
-async fn build(flags: &[&str]) -> Result<()> {
+async fn build(selection: &str) -> Result<()> {
     let mut cargo = tokio::process::Command::new("cargo");
     cargo
-        .args(["build", "--locked", "--release", "--bins"])
-        .args(["-p", "flower-node", "-p", "flower-compare"])
-        .args(flags)
+        .args(["build", "--locked", "--release"])
+        .args(selection.split(' '))
         // Features of the other workspace members would enable the test hooks.
         .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
         .current_dir(root());
