@@ -53,6 +53,11 @@ async fn replacing_an_export_keeps_its_permissions() {
     let written = private.path().metadata().unwrap();
     assert!(written.len() > 0);
     assert_eq!(written.permissions().mode() & 0o777, 0o600);
+
+    let folder = tempfile::tempdir().unwrap();
+    let new = folder.path().join("new.ndjson");
+    export(&node, &new);
+    assert_eq!(new.metadata().unwrap().permissions().mode() & 0o007, 0);
 }
 
 fn export(node: &TestNode, file: &Path) -> Value {

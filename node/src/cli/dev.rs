@@ -73,7 +73,10 @@ fn prepare(args: &DevArgs) -> Result<(Prepared, Option<tempfile::TempDir>), Stri
     let (folder, data) = match &args.data {
         Some(folder) => (None, folder.clone()),
         None => {
-            let made = tempfile::Builder::new().prefix("flower-dev-").tempdir();
+            let made = tempfile::Builder::new()
+                .prefix("flower-dev-")
+                .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
+                .tempdir();
             let made =
                 made.map_err(|e| format!("cannot create a temporary data directory: {e}"))?;
             let path = made.path().to_owned();

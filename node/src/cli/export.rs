@@ -6,6 +6,7 @@ pub(super) mod check;
 use std::{
     fs::File,
     io::{BufWriter, Write},
+    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
@@ -141,7 +142,12 @@ impl Target {
         let mut part = file.as_os_str().to_owned();
         part.push(".part");
         let part = PathBuf::from(part);
-        let opened = File::create(&part)
+        let opened = File::options()
+            .write(true)
+            .create(true)
+            .truncate(true)
+            .mode(0o660)
+            .open(&part)
             // Replacing a private file must not make it readable by others.
             .and_then(|new| match std::fs::metadata(file) {
                 Ok(old) => new.set_permissions(old.permissions()).map(|()| new),

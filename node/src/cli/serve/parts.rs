@@ -1,8 +1,10 @@
 //! From settings to the parts of a node.
 
 use std::{
+    fs::DirBuilder,
     io,
     net::SocketAddr,
+    os::unix::fs::DirBuilderExt,
     path::Path,
     sync::Arc,
     time::{Duration, Instant},
@@ -29,6 +31,8 @@ const LOCK_EVERY: Duration = Duration::from_millis(200);
 /// Opens the directory. While another process holds it, it waits so long for that one's end:
 /// the containers of a pod that is started anew overlap.
 async fn open_disk(data: &Path, patience: Duration) -> io::Result<RealDisk> {
+    // Keeps other users out of a new directory. `RealDisk::open` reports any failure.
+    let _ = DirBuilder::new().recursive(true).mode(0o770).create(data);
     let start = Instant::now();
     let mut told = false;
     loop {
