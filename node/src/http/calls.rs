@@ -86,24 +86,26 @@ pub(super) fn dispatch(
     router: &Router,
     request: Request,
 ) -> Fut<'static, Response> {
-    let route = request
-        .uri()
-        .path()
-        .strip_prefix("/v1/p/_/")
-        .and_then(|rest| rest.split_once('/'));
-    let route = route.filter(|(_, name)| !name.is_empty() && !name.contains('/'));
+    let route = kind_of_call(request.uri().path());
     let version = request.version();
     match (plain.cloned(), route, request.method()) {
-        (Some(front), Some(("q", _)), &Method::GET | &Method::POST) => Box::pin(async move {
+        (Some(front), Some("q"), &Method::GET | &Method::POST) => Box::pin(async move {
             let response = query::query(State(front.clone()), request).await;
             close_if_last(&front, version, response)
         }),
-        (Some(front), Some(("m", _)), &Method::POST) => Box::pin(async move {
+        (Some(front), Some("m"), &Method::POST) => Box::pin(async move {
             let response = mutation::mutation(State(front.clone()), request).await;
             close_if_last(&front, version, response)
         }),
         _ => Box::pin(router.clone().oneshot(request).map(|Ok(response)| response)),
     }
+}
+
+/// The `kind` in `/v1/p/{partition}/{kind}/{name}`. The handlers check the other two.
+fn kind_of_call(path: &str) -> Option<&str> {
+    let (partition, rest) = path.strip_prefix("/v1/p/")?.split_once('/')?;
+    let (kind, name) = rest.split_once('/')?;
+    (!partition.is_empty() && !name.is_empty() && !name.contains('/')).then_some(kind)
 }
 
 fn routes(front: Front) -> Router {

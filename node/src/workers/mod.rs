@@ -235,11 +235,14 @@ impl Workers {
             span: Span::current(),
         };
         let (send, result) = oneshot::channel();
-        let _cancel = Cancel(
+        let cancel = Cancel(
             self,
             self.submit(request, work, |result| drop(send.send(result)))?,
         );
-        result.await.unwrap_or_else(|_| Err(Box::new(stopping())))
+        let result = result.await;
+        // The job has left the queue, so there is no need to search for it.
+        std::mem::forget(cancel);
+        result.unwrap_or_else(|_| Err(Box::new(stopping())))
     }
 
     pub(crate) fn call_limit(&self) -> Wall {
