@@ -25,7 +25,7 @@ pub enum Operation {
 
 /// One call.
 pub struct Call {
-    /// What to do.
+    /// The operation.
     pub operation: Operation,
     /// The key.
     pub key: String,

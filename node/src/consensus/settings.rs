@@ -26,9 +26,9 @@ pub struct ConsensusSettings {
     pub snapshot_after_log_bytes: u64,
     /// Limit on outgoing snapshot transfers, in bytes per second.
     pub snapshot_bandwidth_bytes: u64,
-    /// A checkpoint after so many applied bytes …
+    /// Applied bytes between checkpoints; four times as many while the volume has room.
     pub checkpoint_bytes: u64,
-    /// … or so long after something was applied.
+    /// Time between checkpoints; up to ten times as long under load while the volume has room.
     pub checkpoint_every: Duration,
     /// Keys written lately that are kept in memory, bytes.
     pub recent_bytes: u64,

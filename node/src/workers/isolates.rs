@@ -44,7 +44,7 @@ impl Desk {
         }
     }
 
-    /// Whoever waits for a call that was stopped at its deadline is told what it was doing.
+    /// Saves an interrupted call's error message for the response.
     fn note<T>(&self, ended: &Result<T, CallError>, deadline: &Deadline) {
         if let Err(CallError::Refused(problem)) = ended
             && problem.code == code::BUDGET
@@ -145,7 +145,7 @@ impl Isolates {
         self.isolate(&*view, hash)?.fire(due, view, stamp, deadline)
     }
 
-    /// What the last evaluation used, when it ended well; taken.
+    /// Takes the cost of the last evaluation, if it succeeded.
     pub fn take_cost(&mut self) -> Option<Cost> {
         self.cost.take()
     }
@@ -221,8 +221,7 @@ impl Isolates {
         loaded
     }
 
-    /// What the last call read of the view, when it failed; taken. Absent when it did not get
-    /// that far.
+    /// Takes the read set of the last call, if it started and then failed.
     pub fn take_failed_reads(&mut self) -> Option<ReadSet> {
         let (.., isolate) = self.kept.as_mut()?;
         isolate.take_failed_reads()

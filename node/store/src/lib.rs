@@ -1,7 +1,7 @@
 //! Storage on disk: the only crate that names redb. Synchronous and threadless: writers take
-//! `&mut self`, readers are snapshots. Two files: `raft.redb` (the log, one durable commit a
-//! flush) and `state.redb` (what was applied; durable at checkpoints only, which wait for the
-//! log). No clock, no tokio, no openraft here.
+//! `&mut self`, readers are snapshots. The log (`raft.redb` and `raft.journal`) takes one sync per
+//! flush. The state (`state.redb`) is durable only at checkpoints, which wait for the log.
+//! No clock, no tokio, no openraft here.
 
 mod backend;
 pub mod compaction;

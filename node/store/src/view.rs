@@ -1,6 +1,5 @@
-//! Snapshots of the state: what every reader holds. A view costs no memory of its own, but the
-//! pages that it sees are not reused while it lives, so it is held for one call only; the
-//! registry tells how old the oldest is.
+//! Read views of the state. A view pins its pages and buffered writes, so hold it for one call
+//! only. The registry tracks the age of the oldest view.
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 

@@ -25,7 +25,7 @@ const JSON: &str = include_str!("json.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
 const SDK_JOBS: &str = include_str!("../../../sdk/jobs.js");
-/// What the SDK's import of `./jobs.js` resolves to.
+/// The resolved name of the SDK's `./jobs.js` import.
 const SDK_JOBS_NAME: &str = "@flower/jobs.js";
 /// The module that an application imports.
 const SDK_NAME: &str = "@flower/sdk";

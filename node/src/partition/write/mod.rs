@@ -32,7 +32,7 @@ use driver::Driver;
 /// How long a batch stays open while other calls are in progress.
 const LINGER_MS: u64 = 10;
 
-/// What the writer needs besides the lane.
+/// The writer's dependencies.
 #[derive(Clone)]
 pub struct WriterParts {
     /// The world.
@@ -165,7 +165,7 @@ impl Drop for Owner {
     }
 }
 
-/// The words for a work whose outcome is not known.
+/// The error for a command whose outcome is unknown.
 pub fn unknown() -> Problem {
     Problem::new(
         504,
