@@ -12,7 +12,9 @@ use crate::programs;
 use crate::progress::wait_for;
 use crate::run::run;
 
-/// Starts it.
+const DEVICE_SOCKET: &str = "device-plugins/kubelet.sock";
+
+/// Starts the kubelet of `node`.
 pub async fn up(paths: &Paths, node: Node) -> Result<()> {
     cgroup(node)?;
     let name = node.name();
@@ -117,7 +119,12 @@ pub async fn ready(paths: &Paths) -> Result<()> {
     let path = r#"jsonpath={range .items[*]}{.metadata.name}={.status.conditions[?(@.type=="Ready")].status}{"\n"}{end}"#;
     wait_for("three nodes Ready", Duration::from_secs(120), || async {
         for node in Node::ALL {
-            check(paths, &format!("kubelet-{}", node.name()))?;
+            match check(paths, &format!("kubelet-{}", node.name())) {
+                // Every kubelet unlinks and binds the same fixed socket path. If two do so at
+                // the same moment, one of them exits.
+                Err(exit) if format!("{exit:#}").contains(DEVICE_SOCKET) => up(paths, node).await?,
+                other => other?,
+            }
         }
         let seen = run(
             &kubectl,
