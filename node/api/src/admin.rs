@@ -9,6 +9,7 @@ use crate::{
     capacity::{Compact, Tune},
     ids::{ClusterId, GroupId, MemberId, Revision},
     manifest::Manifest,
+    partitions::{self, SetGroups},
     report::{BuildInfo, ConfigVersion, FailedBuildInfo, Identity, Report},
     wire::Problem,
 };
@@ -363,6 +364,10 @@ pub trait AdminApi: Send + Sync {
     /// Changes the node's snapshot bandwidth limit until it restarts.
     async fn tune(&self, at: &Endpoint, _call: &Tune) -> Result<Done, AdminError> {
         Err(unsupported(at, path::TUNE))
+    }
+    /// Registers the cluster's groups and their addresses.
+    async fn set_groups(&self, at: &Endpoint, _call: &SetGroups) -> Result<Done, AdminError> {
+        Err(unsupported(at, partitions::path::GROUPS))
     }
 }
 

@@ -125,7 +125,7 @@ impl fmt::Display for GroupId {
     }
 }
 
-/// A tenant's data: the unit of order and atomicity. Only `_` exists for now.
+/// A tenant's data: the unit of order and atomicity.
 #[derive(
     Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema,
 )]
@@ -133,7 +133,7 @@ impl fmt::Display for GroupId {
 pub struct PartitionId(pub String);
 
 impl PartitionId {
-    /// The one partition that exists.
+    /// The default partition. It always exists, in group 0.
     pub const ROOT: &'static str = "_";
 }
 

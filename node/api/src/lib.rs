@@ -10,6 +10,7 @@ pub mod ids;
 pub mod jobs;
 pub mod limits;
 pub mod manifest;
+pub mod partitions;
 pub mod plain;
 pub mod ports;
 pub mod report;

@@ -368,6 +368,9 @@ pub struct Report {
     /// Sizing, forecast and compaction; absent from nodes that predate them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<crate::capacity::Capacity>,
+    /// Partitions and groups; absent from nodes that predate them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partitioning: Option<crate::partitions::Partitioning>,
 }
 
 impl Report {
@@ -396,6 +399,7 @@ impl Report {
             footprint: Footprint::default(),
             disk: Disk::default(),
             capacity: None,
+            partitioning: None,
         }
     }
 }

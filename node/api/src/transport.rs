@@ -10,6 +10,7 @@ use crate::{
         OfMember, path,
     },
     capacity::{Compact, Tune},
+    partitions::{self, SetGroups},
     report::{Identity, Report},
     wire::Problem,
 };
@@ -199,6 +200,10 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
     }
     async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
         tell(self, at, path::TUNE, Patience::Change, call).await
+    }
+
+    async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
+        tell(self, at, partitions::path::GROUPS, Patience::Change, call).await
     }
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         tell(self, at, path::DEPLOY, Patience::Long, call).await

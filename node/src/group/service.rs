@@ -327,6 +327,7 @@ impl Service {
             footprint: self.footprint(),
             disk: self.consensus.disk(),
             capacity: Some(self.capacity()),
+            partitioning: None,
         })
     }
 

@@ -84,6 +84,7 @@ fn report() -> Report {
         images_received: 0,
         replayed_entries: 0,
         full_repairs: 0,
+        partitioning: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {

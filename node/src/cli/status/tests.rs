@@ -45,6 +45,7 @@ fn report(member: u64, role: Role) -> Report {
         images_received: 0,
         replayed_entries: 0,
         full_repairs: 0,
+        partitioning: None,
         capacity: None,
         state_checksum: String::new(),
         footprint: Footprint::default(),

@@ -159,6 +159,7 @@ impl Case {
             images_received: 0,
             replayed_entries: 0,
             full_repairs: 0,
+            partitioning: None,
             capacity: None,
             state_checksum: String::new(),
             footprint: Footprint::default(),
