@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    backup::{self, Job, Restore, TakeBackup},
     capacity::{Compact, Tune},
     ids::{ClusterId, GroupId, MemberId, Revision},
     manifest::Manifest,
@@ -368,6 +369,14 @@ pub trait AdminApi: Send + Sync {
     /// Registers the cluster's groups and their addresses.
     async fn set_groups(&self, at: &Endpoint, _call: &SetGroups) -> Result<Done, AdminError> {
         Err(unsupported(at, partitions::path::GROUPS))
+    }
+    /// Starts or polls a snapshot or a restore drill.
+    async fn backup(&self, at: &Endpoint, _call: &TakeBackup) -> Result<Job, AdminError> {
+        Err(unsupported(at, backup::path::BACKUP))
+    }
+    /// Starts or polls a restore, which takes the place of `bootstrap`.
+    async fn restore(&self, at: &Endpoint, _call: &Restore) -> Result<Job, AdminError> {
+        Err(unsupported(at, backup::path::RESTORE))
     }
 }
 

@@ -2,6 +2,7 @@
 //! split of memory, limits and manifests. No I/O and no tokio here.
 
 pub mod admin;
+pub mod backup;
 pub mod capacity;
 pub mod explain;
 pub mod export;
@@ -15,6 +16,7 @@ pub mod plain;
 pub mod ports;
 pub mod report;
 pub mod sizing;
+pub mod tls;
 pub mod tokens;
 pub mod transport;
 pub mod watch;

@@ -371,6 +371,12 @@ pub struct Report {
     /// Partitions and groups; absent from nodes that predate them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partitioning: Option<crate::partitions::Partitioning>,
+    /// Backups; absent from nodes that predate backups and TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<crate::backup::BackupStatus>,
+    /// TLS; absent when it is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<crate::tls::TlsStatus>,
 }
 
 impl Report {
@@ -400,6 +406,8 @@ impl Report {
             disk: Disk::default(),
             capacity: None,
             partitioning: None,
+            backup: None,
+            tls: None,
         }
     }
 }

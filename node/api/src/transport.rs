@@ -9,6 +9,7 @@ use crate::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, path,
     },
+    backup::{self, Job, Restore, TakeBackup},
     capacity::{Compact, Tune},
     partitions::{self, SetGroups},
     report::{Identity, Report},
@@ -204,6 +205,12 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
 
     async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
         tell(self, at, partitions::path::GROUPS, Patience::Change, call).await
+    }
+    async fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
+        tell(self, at, backup::path::BACKUP, Patience::Change, call).await
+    }
+    async fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
+        tell(self, at, backup::path::RESTORE, Patience::Change, call).await
     }
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         tell(self, at, path::DEPLOY, Patience::Long, call).await

@@ -328,6 +328,8 @@ impl Service {
             disk: self.consensus.disk(),
             capacity: Some(self.capacity()),
             partitioning: None,
+            backup: None,
+            tls: None,
         })
     }
 

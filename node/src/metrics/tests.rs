@@ -85,6 +85,8 @@ fn report() -> Report {
         replayed_entries: 0,
         full_repairs: 0,
         partitioning: None,
+        backup: None,
+        tls: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {

@@ -46,6 +46,8 @@ fn report(member: u64, role: Role) -> Report {
         replayed_entries: 0,
         full_repairs: 0,
         partitioning: None,
+        backup: None,
+        tls: None,
         capacity: None,
         state_checksum: String::new(),
         footprint: Footprint::default(),

@@ -160,6 +160,8 @@ impl Case {
             replayed_entries: 0,
             full_repairs: 0,
             partitioning: None,
+            backup: None,
+            tls: None,
             capacity: None,
             state_checksum: String::new(),
             footprint: Footprint::default(),

@@ -1,0 +1,256 @@
+//! Admin API for backups and restores. Times are Unix milliseconds.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    admin::Bootstrap,
+    ids::{ClusterId, Revision},
+};
+
+/// Longest backup name, in bytes.
+pub const MAX_NAME_BYTES: usize = 253;
+
+/// Paths on the admin port.
+pub mod path {
+    /// Takes [`TakeBackup`](super::TakeBackup), on the leader.
+    pub const BACKUP: &str = "/v1/admin/backup";
+    /// Takes [`Restore`](super::Restore), on an uninitialized node.
+    pub const RESTORE: &str = "/v1/admin/restore";
+}
+
+/// Error code for a backup request to a node without `FLOWER_BACKUP_URL`.
+pub const DISABLED: &str = "backup-disabled";
+
+/// The location of an archive and the credentials for it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Store {
+    /// `s3://bucket/prefix`, `gs://bucket/prefix`, `az://container/prefix` or `file:///path`.
+    pub url: String,
+    /// Replaces the provider's public endpoint.
+    pub endpoint: Option<String>,
+    /// S3 region.
+    pub region: Option<String>,
+    /// A directory on the node with one file per credential.
+    pub credentials_dir: Option<String>,
+    /// Allows credentials from the environment and the cloud's metadata service.
+    pub workload_identity: bool,
+}
+
+/// A kind of object store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Provider {
+    /// Amazon S3 or a compatible store.
+    S3,
+    /// Google Cloud Storage.
+    Gcs,
+    /// Azure Blob Storage.
+    Azure,
+    /// A local or mounted directory.
+    Directory,
+}
+
+impl Store {
+    /// Validates the settings and returns the URL's provider, bucket and prefix.
+    ///
+    /// # Errors
+    /// A message that says what to correct. It does not quote URLs, which might hold a secret.
+    pub fn check(&self) -> Result<(Provider, &str, &str), &'static str> {
+        const BAD_URL: &str = "the backup URL must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
+                               az://CONTAINER/PREFIX or file:///PATH";
+        let (scheme, rest) = self.url.split_once("://").ok_or(BAD_URL)?;
+        let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+        let prefix = prefix.trim_matches('/');
+        let provider = match scheme {
+            "s3" => Provider::S3,
+            "gs" => Provider::Gcs,
+            "az" => Provider::Azure,
+            "file" if bucket.is_empty() && !prefix.is_empty() => {
+                return Ok((Provider::Directory, bucket, prefix));
+            }
+            _ => return Err(BAD_URL),
+        };
+        if !is_plain(bucket, "-._") || prefix.contains(['?', '#']) {
+            return Err(BAD_URL);
+        }
+        if let Some(endpoint) = &self.endpoint {
+            let rest = endpoint.strip_prefix("https://");
+            let rest = rest.or(endpoint.strip_prefix("http://"));
+            if !rest.is_some_and(|rest| is_plain(rest, "-._:/[]")) {
+                return Err(
+                    "the backup endpoint must be http://HOST[:PORT] or https://HOST[:PORT]",
+                );
+            }
+        }
+        if self.region.as_ref().is_some_and(|r| !is_plain(r, "-_")) {
+            return Err("the backup region must be a name such as us-east-1");
+        }
+        if self.credentials_dir.is_none() && !self.workload_identity {
+            return Err("the backup store needs credentials, or workload identity enabled");
+        }
+        Ok((provider, bucket, prefix))
+    }
+}
+
+fn is_plain(text: &str, punctuation: &str) -> bool {
+    let allowed = |c: char| c.is_ascii_alphanumeric() || punctuation.contains(c);
+    !text.is_empty() && text.chars().all(allowed)
+}
+
+/// Starts a snapshot or a restore drill. Repeat the request to poll its [`Job`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TakeBackup {
+    /// Identifies the request.
+    pub name: String,
+    /// Runs a restore drill instead of taking a snapshot.
+    #[serde(default)]
+    pub verify: bool,
+}
+
+/// The state to restore.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Target {
+    /// Everything that was archived.
+    #[default]
+    Latest,
+    /// The last state at or before this time.
+    TimeMs(u64),
+    /// The last state at or before this revision.
+    Revision(Revision),
+}
+
+/// Bootstraps a group from an archive. Repeat the request to poll its [`Job`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Restore {
+    /// The new group. Its cluster id must differ from the source's.
+    pub bootstrap: Bootstrap,
+    /// The archive, which is only read.
+    pub store: Store,
+    /// The cluster to restore; optional if the archive holds only one.
+    #[serde(default)]
+    pub source: Option<ClusterId>,
+    /// The state to restore.
+    #[serde(default)]
+    pub target: Target,
+    /// Number of groups in the new cluster. A source with more is refused.
+    pub groups: u32,
+}
+
+/// The phase of a [`Job`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Phase {
+    /// Waiting or in progress.
+    #[default]
+    Running,
+    /// Succeeded.
+    Completed,
+    /// Failed. After ten seconds, the same request starts another attempt.
+    Failed,
+}
+
+/// The progress of a snapshot, drill or restore.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Job {
+    /// Its phase.
+    pub phase: Phase,
+    /// Bytes processed.
+    pub done_bytes: u64,
+    /// Estimated total; 0 until known.
+    pub total_bytes: u64,
+    /// The result of a snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub snapshot: Option<Snapshot>,
+    /// The result of a drill or restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restored: Option<Restored>,
+    /// Why it failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// A complete snapshot in the archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Snapshot {
+    /// The name of an on-demand snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// When its state was current.
+    pub at_ms: u64,
+    /// Its revision.
+    pub revision: Revision,
+    /// Compressed size.
+    pub bytes: u64,
+}
+
+/// The state of the source that a drill or restore reached.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Restored {
+    /// The source cluster.
+    pub source: ClusterId,
+    /// Its last restored revision.
+    pub revision: Revision,
+    /// Its state checksum at that point, in hex.
+    pub state_checksum: String,
+}
+
+/// A range of states, all of which can be restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Window {
+    /// Earliest time.
+    pub earliest_ms: u64,
+    /// Latest time.
+    pub latest_ms: u64,
+    /// Earliest revision.
+    pub earliest_revision: Revision,
+    /// Latest revision.
+    pub latest_revision: Revision,
+}
+
+/// The outcome of a restore drill.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Drill {
+    /// When it ended.
+    pub at_ms: u64,
+    /// The revision at which the checksums were compared.
+    pub revision: Revision,
+    /// Why it failed; absent if the checksums matched.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// The backup section of a node's report. Only the leader describes the archive.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BackupStatus {
+    /// Whether a store is configured.
+    pub enabled: bool,
+    /// The most recent unbroken recoverable window.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub window: Option<Window>,
+    /// The newest snapshot.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_snapshot: Option<Snapshot>,
+    /// The latest drill.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_drill: Option<Drill>,
+    /// Upper bound on the age of the oldest write that cannot be restored yet; 0 if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unarchived_ms: Option<u64>,
+    /// Bytes uploaded since the node started.
+    pub uploaded_bytes: u64,
+    /// Why archiving, snapshots or retention are failing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The latest restore on this node since it started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restore: Option<Job>,
+}
