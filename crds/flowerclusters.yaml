@@ -163,6 +163,16 @@ spec:
                 x-kubernetes-validations:
                 - message: labels under flowerdb.dev/ and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator
                   rule: self.all(key, !key.startsWith('flowerdb.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component', 'app.kubernetes.io/managed-by']))
+              groups:
+                default: 1
+                description: Number of Raft groups, from 1 to 64. It can only grow, which restarts no pod.
+                format: int32
+                maximum: 64.0
+                minimum: 1.0
+                type: integer
+                x-kubernetes-validations:
+                - message: groups cannot be lowered, because each group holds the only copy of its partitions
+                  rule: self >= oldSelf
               image:
                 description: |-
                   Container image of the database. Defaults to `status.image`, or to the operator's default
@@ -835,7 +845,7 @@ spec:
                 type: object
               replicas:
                 default: 3
-                description: 'Number of voting replicas: 1, 3, 5 or 7.'
+                description: 'Number of voting replicas in each group: 1, 3, 5 or 7.'
                 format: int32
                 maximum: 7.0
                 minimum: 1.0
@@ -1107,7 +1117,7 @@ spec:
                     nullable: true
                     type: integer
                   storedBytes:
-                    description: Key and value bytes on the largest replica.
+                    description: Key and value bytes on the largest replica, summed over the groups.
                     format: int64
                     type: integer
                   summary:
@@ -1135,6 +1145,18 @@ spec:
                       default: false
                       description: Whether the group has existed. If so, it is never bootstrapped again.
                       type: boolean
+                    deployingPartitions:
+                      description: Partitions that are still switching to the current application.
+                      format: int32
+                      type: integer
+                      minimum: -2147483648
+                      maximum: 2147483647
+                    failedPartitions:
+                      description: Partitions that rejected the current application and keep their previous version.
+                      format: int32
+                      type: integer
+                      minimum: -2147483648
+                      maximum: 2147483647
                     firstMember:
                       description: The member that the group was bootstrapped from, saved before the call.
                       nullable: true
@@ -1234,12 +1256,38 @@ spec:
                         - state
                         type: object
                       type: array
+                    partitions:
+                      description: Number of named partitions.
+                      format: int32
+                      type: integer
+                      minimum: -2147483648
+                      maximum: 2147483647
+                    plan:
+                      description: The next step or hold of this group. Absent in a cluster of one group.
+                      nullable: true
+                      properties:
+                        hold:
+                          description: Reason the operator is waiting, if it is.
+                          nullable: true
+                          type: string
+                        message:
+                          description: Human-readable explanation of the hold.
+                          nullable: true
+                          type: string
+                        step:
+                          description: The next step; absent when there is none.
+                          nullable: true
+                          type: string
+                      type: object
                     recoveries:
                       description: Number of recoveries with `flower recover`.
                       format: int32
                       type: integer
                       minimum: -2147483648
                       maximum: 2147483647
+                    registered:
+                      description: Whether group 0 routes requests to this group. Absent in a cluster of one group.
+                      type: boolean
                     term:
                       description: Current Raft term.
                       format: int64
@@ -1264,7 +1312,7 @@ spec:
                 nullable: true
                 type: string
               leaders:
-                description: Name of the leader's pod.
+                description: Names of the leaders' pods, separated by commas.
                 nullable: true
                 type: string
               observedGeneration:
@@ -1308,7 +1356,7 @@ spec:
                 type: string
               replicas:
                 default: 0
-                description: Number of pods.
+                description: Number of pods in all groups.
                 format: int32
                 type: integer
                 minimum: -2147483648

@@ -178,6 +178,12 @@ reasons! {
     Compacting,
     RequestRefused,
     MaintenanceFailed,
+    // Groups
+    GroupsInvalid,
+    WaitingForGroups,
+    UpgradeRequired,
+    GroupsRegistered,
+    PartitionsFailed,
 }
 
 impl Reason {
@@ -204,6 +210,7 @@ impl Reason {
                 | Self::StorageImmutable
                 | Self::AuthSecretImmutable
                 | Self::ApplyRefused
+                | Self::GroupsInvalid
         )
     }
     /// A reason to wait that belongs to the normal course of things.
@@ -224,6 +231,7 @@ impl Reason {
                 | Self::Resizing
                 | Self::ChangingVolumes
                 | Self::CompactionDue
+                | Self::WaitingForGroups
         )
     }
 }

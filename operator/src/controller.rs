@@ -34,7 +34,9 @@ mod admission;
 pub mod apply;
 pub mod build;
 mod classes;
+mod converge;
 mod deletion;
+mod groups;
 mod maintain;
 mod measure;
 pub mod metadata;
@@ -42,6 +44,7 @@ pub mod observe;
 pub mod pass;
 pub mod plan;
 mod quota;
+mod report;
 pub mod status;
 pub mod validate;
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use flower_api::partitions::MAX_GROUPS;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -74,7 +75,14 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
 )]
 #[serde(rename_all = "camelCase")]
 pub struct FlowerClusterSpec {
-    /// Number of voting replicas: 1, 3, 5 or 7.
+    /// Number of Raft groups, from 1 to 64. It can only grow, which restarts no pod.
+    #[serde(default = "defaults::groups")]
+    #[schemars(with = "i32", range(min = 1, max = MAX_GROUPS))]
+    #[x_kube(validation = Rule::new("self >= oldSelf")
+        .message("groups cannot be lowered, because each group holds the only copy of its partitions"))]
+    pub groups: u32,
+
+    /// Number of voting replicas in each group: 1, 3, 5 or 7.
     #[serde(default = "defaults::replicas")]
     #[schemars(range(min = 1, max = 7))]
     #[x_kube(validation = Rule::new("self in [1, 3, 5, 7]")
@@ -184,6 +192,10 @@ impl PullPolicy {
 }
 
 mod defaults {
+    pub(super) fn groups() -> u32 {
+        1
+    }
+
     pub(super) fn replicas() -> i32 {
         3
     }

@@ -33,6 +33,8 @@ pub const CATCH_UP: &str = "flowerdb.dev/catch-up";
 pub const CATCH_UP_AT: &str = "flowerdb.dev/last-snapshot-request";
 /// Pod annotation that requests a compaction, with the value `true`.
 pub const COMPACT: &str = "flowerdb.dev/compact";
+/// Pod annotation, with the value `true`, that exempts a leader from leader spreading.
+pub const KEEP_LEADER: &str = "flowerdb.dev/keep-leader";
 /// On a claim: the FlowerCluster's uid, then the edits of `spec.storage` that are still to apply.
 pub const STORAGE_CHANGE: &str = "flowerdb.dev/storage-change";
 /// Annotation that requests a fork of copied volumes. Its value is `NAMESPACE/NAME`.

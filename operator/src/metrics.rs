@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use flower_api::partitions::MAX_GROUPS;
 use prometheus::{
     Encoder, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge,
     IntGaugeVec, Opts, Registry, TextEncoder,
@@ -41,6 +42,8 @@ pub struct Metrics {
     leader: IntGauge,
     pub(crate) members: IntGaugeVec,
     pub(crate) margin: IntGaugeVec,
+    pub(crate) group_margin: IntGaugeVec,
+    pub(crate) group_voters: IntGaugeVec,
     pub(crate) stored: IntGaugeVec,
     pub(crate) resident: IntGaugeVec,
     pub(crate) catching_up: IntGaugeVec,
@@ -51,6 +54,7 @@ impl Metrics {
     /// Registers all families, with zeroed counters for the named steps.
     pub(crate) fn with_steps(steps: &[&str]) -> Result<Self, prometheus::Error> {
         let cluster = ["namespace", "flower_cluster"];
+        let group = ["namespace", "flower_cluster", "flower_group"];
         let metrics = Self {
             passes: counters("passes_total", "Reconciliations by outcome.", &["outcome"])?,
             pass_seconds: Histogram::with_opts(seconds("pass", "Duration of a reconciliation."))?,
@@ -81,12 +85,18 @@ impl Metrics {
             )?,
             margin: gauges(
                 "cluster_quorum_margin",
-                "Voters that can fail without losing the quorum; -1 if it is lost, absent if unknown.",
+                "Lowest quorum margin of any group.",
                 &cluster,
             )?,
+            group_margin: gauges(
+                "group_quorum_margin",
+                "Voters that can fail without losing the quorum; -1 if it is lost, absent if unknown.",
+                &group,
+            )?,
+            group_voters: gauges("group_voters", "Voters of a group with a leader.", &group)?,
             stored: gauges(
                 "cluster_stored_bytes",
-                "Key and value bytes on the largest replica.",
+                "Key and value bytes on the largest replica, summed over the groups.",
                 &cluster,
             )?,
             resident: gauges(
@@ -123,6 +133,8 @@ impl Metrics {
         r.register(Box::new(self.leader.clone()))?;
         r.register(Box::new(self.members.clone()))?;
         r.register(Box::new(self.margin.clone()))?;
+        r.register(Box::new(self.group_margin.clone()))?;
+        r.register(Box::new(self.group_voters.clone()))?;
         r.register(Box::new(self.stored.clone()))?;
         r.register(Box::new(self.resident.clone()))?;
         r.register(Box::new(self.catching_up.clone()))?;
@@ -180,6 +192,11 @@ impl Metrics {
     /// Removes a cluster's series.
     pub fn forget(&self, namespace: &str, name: &str) {
         drop(self.oom_kills.remove_label_values(&[namespace, name]));
+        for group in 0..MAX_GROUPS {
+            let labels = [namespace, name, &group.to_string()];
+            drop(self.group_margin.remove_label_values(&labels));
+            drop(self.group_voters.remove_label_values(&labels));
+        }
         for role in ROLES {
             drop(self.members.remove_label_values(&[namespace, name, role]));
         }

@@ -56,7 +56,7 @@ impl ClusterName {
     pub fn auth_secret(&self) -> String {
         format!("{}-auth", self.0)
     }
-    /// `NAME-gK`: StatefulSet and disruption budget of a group.
+    /// `NAME-gK`: StatefulSet, disruption budget and client Service of a group.
     pub fn group(&self, group: GroupId) -> String {
         format!("{}-g{group}", self.0)
     }
@@ -74,11 +74,14 @@ impl ClusterName {
     }
     /// The peer address of a member, as it stands in the configuration.
     pub fn peer_address(&self, namespace: &str, group: GroupId, ordinal: Ordinal) -> String {
+        format!("{}:{}", self.host(namespace, group, ordinal), ports::PEER)
+    }
+    /// A pod's DNS name.
+    pub fn host(&self, namespace: &str, group: GroupId, ordinal: Ordinal) -> String {
         format!(
-            "{}.{}.{namespace}.svc:{}",
+            "{}.{}.{namespace}.svc",
             self.pod(group, ordinal),
-            self.peers(group),
-            ports::PEER
+            self.peers(group)
         )
     }
     /// The ordinal in a pod's name, when it is a pod of this group.

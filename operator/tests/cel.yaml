@@ -52,3 +52,6 @@
 - { case: a common label, spec: { commonLabels: { app.kubernetes.io/part-of: shop } }, accepted: true }
 - { case: a reserved common label, spec: { commonLabels: { app.kubernetes.io/name: x } }, accepted: false }
 - { case: a reserved common annotation, spec: { commonAnnotations: { flowerdb.dev/x: "1" } }, accepted: false }
+- { case: more groups, old: {}, spec: { groups: 8 }, accepted: true }
+- { case: fewer groups, old: { groups: 3 }, spec: { groups: 2 }, accepted: false }
+- { case: groups removed from the spec, old: { groups: 2 }, spec: {}, accepted: false }

@@ -8,24 +8,24 @@ groups:
         expr: |
           max by (namespace, flower_cluster, flower_group) (flower_is_leader) == 0
           or
-          flower_operator_cluster_quorum_margin < 0
+          min by (namespace, flower_cluster, flower_group) (flower_operator_group_quorum_margin) < 0
         for: 30s
         labels:
           severity: critical
         annotations:
-          summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
+          summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
           description: No leader has a quorum. Mutations and fresh reads are refused.
           runbook_url: RUNBOOKS/FlowerNoLeader.md
       - alert: FlowerQuorumAtRisk
         expr: |
-          flower_operator_cluster_quorum_margin == 0
-          and on (namespace, flower_cluster)
-          flower_operator_cluster_members{role="voter"} > 1
+          flower_operator_group_quorum_margin == 0
+          and on (namespace, flower_cluster, flower_group)
+          flower_operator_group_voters > 1
         for: 1m
         labels:
           severity: warning
         annotations:
-          summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
+          summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
           description: Only a bare majority of the voters is healthy. One more failure stops mutations.
           runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
       - alert: FlowerDiskFillingUp
@@ -95,7 +95,7 @@ groups:
           runbook_url: RUNBOOKS/FlowerOperatorDown.md
       # Every member reports on timers and queues. The minimum ignores a member that lags.
       - alert: FlowerTimersLate
-        expr: min by (namespace, flower_cluster, timer) (flower_timer_overdue_seconds) > 60
+        expr: min by (namespace, flower_cluster, flower_group, timer) (flower_timer_overdue_seconds) > 60
         for: 5m
         labels:
           severity: warning
@@ -104,7 +104,7 @@ groups:
           description: A due timer has not run for more than a minute.
           runbook_url: RUNBOOKS/FlowerTimersLate.md
       - alert: FlowerQueueStalled
-        expr: min by (namespace, flower_cluster, queue) (flower_queue_oldest_age_seconds) > 600
+        expr: min by (namespace, flower_cluster, flower_group, queue) (flower_queue_oldest_age_seconds) > 600
         for: 5m
         labels:
           severity: warning
@@ -114,9 +114,9 @@ groups:
           runbook_url: RUNBOOKS/FlowerQueueStalled.md
       - alert: FlowerQueueBacklog
         expr: |
-          min by (namespace, flower_cluster, queue) (flower_queue_messages{state="pending"}) > 100000
+          min by (namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="pending"}) > 100000
           and
-          min by (namespace, flower_cluster, queue) (delta(flower_queue_messages{state="pending"}[15m])) > 0
+          min by (namespace, flower_cluster, flower_group, queue) (delta(flower_queue_messages{state="pending"}[15m])) > 0
         for: 30m
         labels:
           severity: warning
@@ -126,9 +126,9 @@ groups:
           runbook_url: RUNBOOKS/FlowerQueueBacklog.md
       - alert: FlowerJobsFailed
         expr: |
-          min by (namespace, flower_cluster, timer) (flower_timers{state="failed"}) > 0
+          min by (namespace, flower_cluster, flower_group, timer) (flower_timers{state="failed"}) > 0
           or
-          min by (namespace, flower_cluster, queue) (flower_queue_messages{state="failed"}) > 0
+          min by (namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="failed"}) > 0
         for: 5m
         labels:
           severity: warning
@@ -136,3 +136,12 @@ groups:
           summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
           description: They have used all their attempts and will not run again until they are retried.
           runbook_url: RUNBOOKS/FlowerJobsFailed.md
+      - alert: FlowerPartitionsFailed
+        expr: min by (namespace, flower_cluster, flower_group) (flower_partitions_failed) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Partitions of {{ $labels.namespace }}/{{ $labels.flower_cluster }} rejected the application
+          description: They keep serving their previous version.
+          runbook_url: RUNBOOKS/FlowerPartitionsFailed.md

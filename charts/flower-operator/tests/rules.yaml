@@ -17,43 +17,43 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders, flower_group: "0" }
             exp_annotations:
-              summary: Flower cluster shop/orders has no leader
+              summary: Group 0 of shop/orders has no leader
               description: No leader has a quorum. Mutations and fresh reads are refused.
               runbook_url: RUNBOOKS/FlowerNoLeader.md
       - { eval_time: 4m, alertname: FlowerNoLeader, exp_alerts: [] }
   - name: NoLeader, told by the operator when no member answers
     interval: 15s
     input_series:
-      - series: flower_operator_cluster_quorum_margin{namespace="shop", flower_cluster="orders"}
+      - series: flower_operator_group_quorum_margin{namespace="shop", flower_cluster="orders", flower_group="0"}
         values: 1 -1x10
     alert_rule_test:
       - eval_time: 1m30s
         alertname: FlowerNoLeader
         exp_alerts:
-          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders, flower_group: "0" }
             exp_annotations:
-              summary: Flower cluster shop/orders has no leader
+              summary: Group 0 of shop/orders has no leader
               description: No leader has a quorum. Mutations and fresh reads are refused.
               runbook_url: RUNBOOKS/FlowerNoLeader.md
   - name: QuorumAtRisk, and not for one replica
     interval: 15s
     input_series:
-      - series: flower_operator_cluster_quorum_margin{namespace="shop", flower_cluster="orders"}
+      - series: flower_operator_group_quorum_margin{namespace="shop", flower_cluster="orders", flower_group="0"}
         values: 1x3 0x20
-      - series: flower_operator_cluster_members{namespace="shop", flower_cluster="orders", role="voter"}
+      - series: flower_operator_group_voters{namespace="shop", flower_cluster="orders", flower_group="0"}
         values: 3x30
-      - series: flower_operator_cluster_quorum_margin{namespace="shop", flower_cluster="single"}
+      - series: flower_operator_group_quorum_margin{namespace="shop", flower_cluster="single", flower_group="0"}
         values: 0x30
-      - series: flower_operator_cluster_members{namespace="shop", flower_cluster="single", role="voter"}
+      - series: flower_operator_group_voters{namespace="shop", flower_cluster="single", flower_group="0"}
         values: 1x30
     alert_rule_test:
       - { eval_time: 30s, alertname: FlowerQuorumAtRisk, exp_alerts: [] }
       - eval_time: 3m
         alertname: FlowerQuorumAtRisk
         exp_alerts:
-          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, flower_group: "0" }
             exp_annotations:
-              summary: Flower cluster shop/orders cannot tolerate another failure
+              summary: Group 0 of shop/orders cannot tolerate another failure
               description: Only a bare majority of the voters is healthy. One more failure stops mutations.
               runbook_url: RUNBOOKS/FlowerQuorumAtRisk.md
   - name: DiskFull warns first and is critical below the reserve
@@ -268,3 +268,20 @@ tests:
               summary: Jobs of mail in shop/orders have failed
               description: They have used all their attempts and will not run again until they are retried.
               runbook_url: RUNBOOKS/FlowerJobsFailed.md
+  - name: PartitionsFailed
+    interval: 1m
+    input_series:
+      - series: flower_partitions_failed{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 0x20
+      - series: flower_partitions_failed{namespace="shop", flower_cluster="orders", flower_group="1"}
+        values: 0x6 2x14
+    alert_rule_test:
+      - { eval_time: 6m, alertname: FlowerPartitionsFailed, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: FlowerPartitionsFailed
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, flower_group: "1" }
+            exp_annotations:
+              summary: Partitions of shop/orders rejected the application
+              description: They keep serving their previous version.
+              runbook_url: RUNBOOKS/FlowerPartitionsFailed.md

@@ -114,6 +114,25 @@ data:
         "sort": 1,
         "includeAll": false,
         "multi": false
+       },
+       {
+        "name": "group",
+        "type": "query",
+        "label": "Group",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"}, flower_group)",
+        "refresh": 2,
+        "sort": 3,
+        "includeAll": true,
+        "multi": true,
+        "allValue": ".*",
+        "current": {
+         "text": "All",
+         "value": "$__all"
+        }
        }
       ]
      },
@@ -142,7 +161,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -200,7 +219,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_operator_cluster_quorum_margin{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "min(flower_operator_group_quorum_margin{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -258,8 +277,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_voters{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "",
+         "expr": "max by (flower_group) (flower_voters{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}}",
          "refId": "A"
         }
        ],
@@ -299,8 +318,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_term{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "",
+         "expr": "max by (flower_group) (flower_term{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}}",
          "refId": "A"
         }
        ],
@@ -340,8 +359,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_revision{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "",
+         "expr": "max by (flower_group) (flower_revision{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}}",
          "refId": "A"
         }
        ],
@@ -435,7 +454,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -489,7 +508,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (pod) (increase(flower_leader_changes_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum by (pod) (increase(flower_leader_changes_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -543,7 +562,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(flower_has_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(flower_has_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "with a leader",
          "refId": "A"
         },
@@ -552,7 +571,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "count(flower_has_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "count(flower_has_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "pods",
          "refId": "B"
         }
@@ -606,7 +625,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (member) (flower_follower_lag_entries{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (member) (flower_follower_lag_entries{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{member}}",
          "refId": "A"
         }
@@ -660,7 +679,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_apply_lag_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_apply_lag_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -714,7 +733,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_applied_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"} - flower_checkpoint_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_applied_index{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"} - flower_checkpoint_index{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -781,7 +800,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (outcome) (rate(flower_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"query\"}[$__rate_interval]))",
+         "expr": "sum by (outcome) (rate(flower_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"query\"}[$__rate_interval]))",
          "legendFormat": "{{outcome}}",
          "refId": "A"
         }
@@ -835,7 +854,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (outcome) (rate(flower_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"mutation\"}[$__rate_interval]))",
+         "expr": "sum by (outcome) (rate(flower_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"mutation\"}[$__rate_interval]))",
          "legendFormat": "{{outcome}}",
          "refId": "A"
         }
@@ -889,7 +908,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (pod) (rate(flower_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum by (pod) (rate(flower_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -943,7 +962,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"query\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"query\"}[$__rate_interval])))",
          "legendFormat": "p50",
          "refId": "A"
         },
@@ -952,7 +971,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.95, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"query\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.95, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"query\"}[$__rate_interval])))",
          "legendFormat": "p95",
          "refId": "B"
         },
@@ -961,7 +980,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"query\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"query\"}[$__rate_interval])))",
          "legendFormat": "p99",
          "refId": "C"
         }
@@ -1015,7 +1034,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"mutation\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"mutation\"}[$__rate_interval])))",
          "legendFormat": "p50",
          "refId": "A"
         },
@@ -1024,7 +1043,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.95, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"mutation\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.95, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"mutation\"}[$__rate_interval])))",
          "legendFormat": "p95",
          "refId": "B"
         },
@@ -1033,7 +1052,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", kind=\"mutation\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_call_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", kind=\"mutation\"}[$__rate_interval])))",
          "legendFormat": "p99",
          "refId": "C"
         }
@@ -1087,7 +1106,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(rate(flower_batch_mutations_sum{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])) / sum(rate(flower_batch_mutations_count{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(rate(flower_batch_mutations_sum{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])) / sum(rate(flower_batch_mutations_count{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "mean",
          "refId": "A"
         }
@@ -1154,7 +1173,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_log_flush_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_log_flush_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p50",
          "refId": "A"
         },
@@ -1163,7 +1182,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_log_flush_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_log_flush_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p99",
          "refId": "B"
         }
@@ -1217,7 +1236,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_checkpoint_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_checkpoint_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p50",
          "refId": "A"
         },
@@ -1226,7 +1245,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_checkpoint_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_checkpoint_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p99",
          "refId": "B"
         }
@@ -1280,8 +1299,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_log_committed_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "committed",
+         "expr": "max by (flower_group) (flower_log_committed_index{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} committed",
          "refId": "A"
         },
         {
@@ -1289,8 +1308,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_purged_index{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "purged",
+         "expr": "max by (flower_group) (flower_purged_index{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} purged",
          "refId": "B"
         }
        ],
@@ -1356,7 +1375,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_propagation_cells_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_propagation_cells_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p50",
          "refId": "A"
         },
@@ -1365,7 +1384,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_propagation_cells_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_propagation_cells_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p99",
          "refId": "B"
         }
@@ -1419,7 +1438,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_propagation_height_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.5, sum by (le) (rate(flower_propagation_height_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p50",
          "refId": "A"
         },
@@ -1428,7 +1447,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_propagation_height_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_propagation_height_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p99",
          "refId": "B"
         }
@@ -1482,7 +1501,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(rate(flower_mutation_conflicts_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(rate(flower_mutation_conflicts_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "retries",
          "refId": "A"
         }
@@ -1536,7 +1555,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(rate(flower_query_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])) / (sum(rate(flower_query_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])) + sum(rate(flower_query_cache_misses_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "sum(rate(flower_query_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])) / (sum(rate(flower_query_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])) + sum(rate(flower_query_cache_misses_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "hits",
          "refId": "A"
         }
@@ -1590,7 +1609,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (pod) (rate(flower_query_evaluations_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum by (pod) (rate(flower_query_evaluations_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -1644,7 +1663,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(flower_watches{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(flower_watches{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "watches",
          "refId": "A"
         },
@@ -1653,7 +1672,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(flower_watched_queries{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(flower_watched_queries{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "queries",
          "refId": "B"
         },
@@ -1662,7 +1681,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(rate(flower_watch_steps_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(rate(flower_watch_steps_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "updates/s",
          "refId": "C"
         }
@@ -1913,8 +1932,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "min by (timer, state) (flower_timers{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "{{timer}} {{state}}",
+         "expr": "min by (flower_group, timer, state) (flower_timers{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} {{timer}} {{state}}",
          "refId": "A"
         }
        ],
@@ -1967,7 +1986,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (outcome) (rate(flower_timer_runs_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum by (outcome) (rate(flower_timer_runs_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "{{outcome}}",
          "refId": "A"
         }
@@ -2021,7 +2040,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_timer_lateness_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval])))",
+         "expr": "histogram_quantile(0.99, sum by (le) (rate(flower_timer_lateness_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
          "legendFormat": "p99",
          "refId": "A"
         },
@@ -2030,8 +2049,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "min by (timer) (flower_timer_overdue_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "{{timer}} overdue",
+         "expr": "min by (flower_group, timer) (flower_timer_overdue_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} {{timer}} overdue",
          "refId": "B"
         }
        ],
@@ -2084,8 +2103,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "min by (queue, state) (flower_queue_messages{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "{{queue}} {{state}}",
+         "expr": "min by (flower_group, queue, state) (flower_queue_messages{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} {{queue}} {{state}}",
          "refId": "A"
         }
        ],
@@ -2138,8 +2157,8 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "min by (queue) (flower_queue_oldest_age_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
-         "legendFormat": "{{queue}}",
+         "expr": "min by (flower_group, queue) (flower_queue_oldest_age_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} {{queue}}",
          "refId": "A"
         }
        ],
@@ -2254,6 +2273,25 @@ data:
         "sort": 1,
         "includeAll": false,
         "multi": false
+       },
+       {
+        "name": "group",
+        "type": "query",
+        "label": "Group",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"}, flower_group)",
+        "refresh": 2,
+        "sort": 3,
+        "includeAll": true,
+        "multi": true,
+        "allValue": ".*",
+        "current": {
+         "text": "All",
+         "value": "$__all"
+        }
        }
       ]
      },
@@ -2282,7 +2320,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_resident_per_stored_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max(flower_resident_per_stored_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -2323,7 +2361,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_file_per_stored_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max(flower_file_per_stored_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -2347,7 +2385,7 @@ data:
        "id": 3,
        "type": "stat",
        "title": "Stored data",
-       "description": "Key and value bytes of one replica.",
+       "description": "Key and value bytes of one replica of each group.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -2364,7 +2402,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_stored_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(max by (flower_group) (flower_stored_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}))",
          "legendFormat": "",
          "refId": "A"
         }
@@ -2405,7 +2443,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(flower_resident_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(flower_resident_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -2446,7 +2484,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "min(flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"} - flower_disk_reserve_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "min(flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"} - flower_disk_reserve_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "",
          "refId": "A"
         }
@@ -2571,7 +2609,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_resident_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_resident_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         },
@@ -2580,7 +2618,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_cgroup_limit_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max(flower_cgroup_limit_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "limit",
          "refId": "B"
         }
@@ -2634,7 +2672,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_cgroup_usage_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_cgroup_usage_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         },
@@ -2643,7 +2681,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_cgroup_limit_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max(flower_cgroup_limit_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "limit",
          "refId": "B"
         }
@@ -2697,7 +2735,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (part) (flower_memory_plan_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (part) (flower_memory_plan_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{part}}",
          "refId": "A"
         }
@@ -2751,7 +2789,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (file) (flower_page_cache_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (file) (flower_page_cache_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{file}}",
          "refId": "A"
         }
@@ -2805,7 +2843,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_value_cache_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_value_cache_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2859,7 +2897,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_javascript_heap_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_javascript_heap_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2913,7 +2951,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_log_tail_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_log_tail_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -2967,7 +3005,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (file) (rate(flower_page_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum by (file) (rate(flower_page_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "hits {{file}}",
          "refId": "A"
         },
@@ -2976,7 +3014,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (file) (rate(flower_page_cache_misses_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum by (file) (rate(flower_page_cache_misses_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "misses {{file}}",
          "refId": "B"
         }
@@ -3030,7 +3068,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(rate(flower_value_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(rate(flower_value_cache_hits_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "hits",
          "refId": "A"
         },
@@ -3039,7 +3077,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(rate(flower_value_cache_misses_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(rate(flower_value_cache_misses_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "misses",
          "refId": "B"
         }
@@ -3093,7 +3131,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_javascript_workers_stuck{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_javascript_workers_stuck{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -3147,7 +3185,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_view_oldest_age_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_view_oldest_age_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -3201,7 +3239,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum by (file) (rate(flower_page_cache_evictions_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum by (file) (rate(flower_page_cache_evictions_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "{{file}}",
          "refId": "A"
         }
@@ -3268,7 +3306,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         },
@@ -3277,7 +3315,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_disk_reserve_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max(flower_disk_reserve_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "reserve",
          "refId": "B"
         }
@@ -3331,7 +3369,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (file) (flower_file_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (file) (flower_file_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{file}}",
          "refId": "A"
         },
@@ -3340,7 +3378,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (file) (flower_file_allocated_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (file) (flower_file_allocated_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{file}} allocated",
          "refId": "B"
         }
@@ -3394,7 +3432,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (file) (flower_file_fragmented_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (file) (flower_file_fragmented_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{file}}",
          "refId": "A"
         }
@@ -3448,7 +3486,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(rate(flower_mutation_written_bytes_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(rate(flower_mutation_written_bytes_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "written",
          "refId": "A"
         }
@@ -3502,7 +3540,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (class) (flower_records{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum by (class) (max by (flower_group, class) (flower_records{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}))",
          "legendFormat": "{{class}}",
          "refId": "A"
         }
@@ -3556,7 +3594,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_receipts{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(max by (flower_group) (flower_receipts{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}))",
          "legendFormat": "receipts",
          "refId": "A"
         }
@@ -3593,7 +3631,7 @@ data:
        "id": 27,
        "type": "timeseries",
        "title": "Receipt size",
-       "description": "Maximum over pods.",
+       "description": "Largest replica, summed over the groups.",
        "datasource": {
         "type": "prometheus",
         "uid": "${datasource}"
@@ -3610,7 +3648,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max(flower_receipt_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "sum(max by (flower_group) (flower_receipt_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}))",
          "legendFormat": "receipts",
          "refId": "A"
         }
@@ -3664,7 +3702,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(increase(flower_images_sent_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(increase(flower_images_sent_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "sent",
          "refId": "A"
         },
@@ -3673,7 +3711,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "sum(increase(flower_images_received_total{namespace=\"$namespace\", flower_cluster=\"$cluster\"}[$__rate_interval]))",
+         "expr": "sum(increase(flower_images_received_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
          "legendFormat": "received",
          "refId": "B"
         }
@@ -3781,7 +3819,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_snapshot_progress_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_snapshot_progress_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -3835,7 +3873,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_snapshot_remaining_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_snapshot_remaining_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -3889,7 +3927,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_compaction_reclaimed_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_compaction_reclaimed_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -3943,7 +3981,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "min by (pod) (clamp_max(flower_disk_until_full_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\"}, 90 * 86400) or flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"} * 0 + 90 * 86400)",
+         "expr": "min by (pod) (clamp_max(flower_disk_until_full_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}, 90 * 86400) or flower_disk_free_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"} * 0 + 90 * 86400)",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -3997,7 +4035,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_recommended_memory_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"}) or max by (pod) (flower_cgroup_limit_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_recommended_memory_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}) or max by (pod) (flower_cgroup_limit_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -4051,7 +4089,7 @@ data:
           "type": "prometheus",
           "uid": "${datasource}"
          },
-         "expr": "max by (pod) (flower_workers{namespace=\"$namespace\", flower_cluster=\"$cluster\"})",
+         "expr": "max by (pod) (flower_workers{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
          "legendFormat": "{{pod}}",
          "refId": "A"
         }
@@ -4490,24 +4528,24 @@ spec:
           expr: |
             max by (namespace, flower_cluster, flower_group) (flower_is_leader) == 0
             or
-            flower_operator_cluster_quorum_margin < 0
+            min by (namespace, flower_cluster, flower_group) (flower_operator_group_quorum_margin) < 0
           for: 30s
           labels:
             severity: critical
           annotations:
-            summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
+            summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} has no leader
             description: No leader has a quorum. Mutations and fresh reads are refused.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerNoLeader.md
         - alert: FlowerQuorumAtRisk
           expr: |
-            flower_operator_cluster_quorum_margin == 0
-            and on (namespace, flower_cluster)
-            flower_operator_cluster_members{role="voter"} > 1
+            flower_operator_group_quorum_margin == 0
+            and on (namespace, flower_cluster, flower_group)
+            flower_operator_group_voters > 1
           for: 1m
           labels:
             severity: warning
           annotations:
-            summary: Flower cluster {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
+            summary: Group {{ $labels.flower_group }} of {{ $labels.namespace }}/{{ $labels.flower_cluster }} cannot tolerate another failure
             description: Only a bare majority of the voters is healthy. One more failure stops mutations.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQuorumAtRisk.md
         - alert: FlowerDiskFillingUp
@@ -4577,7 +4615,7 @@ spec:
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerOperatorDown.md
         # Every member reports on timers and queues. The minimum ignores a member that lags.
         - alert: FlowerTimersLate
-          expr: min by (namespace, flower_cluster, timer) (flower_timer_overdue_seconds) > 60
+          expr: min by (namespace, flower_cluster, flower_group, timer) (flower_timer_overdue_seconds) > 60
           for: 5m
           labels:
             severity: warning
@@ -4586,7 +4624,7 @@ spec:
             description: A due timer has not run for more than a minute.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerTimersLate.md
         - alert: FlowerQueueStalled
-          expr: min by (namespace, flower_cluster, queue) (flower_queue_oldest_age_seconds) > 600
+          expr: min by (namespace, flower_cluster, flower_group, queue) (flower_queue_oldest_age_seconds) > 600
           for: 5m
           labels:
             severity: warning
@@ -4596,9 +4634,9 @@ spec:
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQueueStalled.md
         - alert: FlowerQueueBacklog
           expr: |
-            min by (namespace, flower_cluster, queue) (flower_queue_messages{state="pending"}) > 100000
+            min by (namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="pending"}) > 100000
             and
-            min by (namespace, flower_cluster, queue) (delta(flower_queue_messages{state="pending"}[15m])) > 0
+            min by (namespace, flower_cluster, flower_group, queue) (delta(flower_queue_messages{state="pending"}[15m])) > 0
           for: 30m
           labels:
             severity: warning
@@ -4608,9 +4646,9 @@ spec:
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerQueueBacklog.md
         - alert: FlowerJobsFailed
           expr: |
-            min by (namespace, flower_cluster, timer) (flower_timers{state="failed"}) > 0
+            min by (namespace, flower_cluster, flower_group, timer) (flower_timers{state="failed"}) > 0
             or
-            min by (namespace, flower_cluster, queue) (flower_queue_messages{state="failed"}) > 0
+            min by (namespace, flower_cluster, flower_group, queue) (flower_queue_messages{state="failed"}) > 0
           for: 5m
           labels:
             severity: warning
@@ -4618,6 +4656,15 @@ spec:
             summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
             description: They have used all their attempts and will not run again until they are retried.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerJobsFailed.md
+        - alert: FlowerPartitionsFailed
+          expr: min by (namespace, flower_cluster, flower_group) (flower_partitions_failed) > 0
+          for: 5m
+          labels:
+            severity: warning
+          annotations:
+            summary: Partitions of {{ $labels.namespace }}/{{ $labels.flower_cluster }} rejected the application
+            description: They keep serving their previous version.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerPartitionsFailed.md
 ---
 # Source: flower-operator/templates/tests/cluster.yaml
 # `helm test` brings up a cluster of one replica with a small application, calls it through its

@@ -214,6 +214,7 @@ fn filled(expression: &str, namespace: &str, cluster: &str) -> String {
         ("$namespace", namespace),
         ("${cluster}", cluster),
         ("$cluster", cluster),
+        ("$group", ".*"),
         ("${pod}", ".*"),
         ("$pod", ".*"),
     ];

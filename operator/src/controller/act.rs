@@ -94,8 +94,7 @@ pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
     let acted = match &plan.step {
         Step::None => return Ok(Acted::Nothing),
         Step::SaveIdentity { first } => {
-            let cluster = ClusterId(uuid::Uuid::new_v4().to_string());
-            save_identity(stage, cluster, Some(*first)).await?
+            save_identity(stage, cluster_id(stage)?, Some(*first)).await?
         }
         Step::SaveRecovery { number, claims } => save_recovery(stage, *number, claims).await?,
         Step::SaveFork {
@@ -117,6 +116,15 @@ pub async fn act(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
         tell(stage, &plan.step).await;
     }
     Ok(acted)
+}
+
+/// The cluster id for a new or forked group. Group 0 generates it, and the others share it.
+fn cluster_id(stage: &Stage<'_>) -> Result<ClusterId, Error> {
+    if stage.cluster.is_first_group() {
+        return Ok(ClusterId(uuid::Uuid::new_v4().to_string()));
+    }
+    let saved = stage.observed.status.cluster_id.clone();
+    saved.ok_or(Error::Incomplete("status.clusterId"))
 }
 
 /// Saves cluster id and first member before the bootstrap, by an update that fails when
@@ -145,7 +153,7 @@ async fn save_fork(
 ) -> Result<Acted, Error> {
     let mut object = stage.object.clone();
     let status = object.status.get_or_insert_default();
-    status.cluster_id = Some(ClusterId(uuid::Uuid::new_v4().to_string()));
+    status.cluster_id = Some(cluster_id(stage)?);
     let group = status.group_mut(stage.cluster.group);
     // A copied status describes the source, whose recoveries do not apply to the fork.
     *group = GroupStatus {
@@ -493,10 +501,7 @@ async fn tell(stage: &Stage<'_>, step: &Step) {
         Step::DeleteClaim { .. } => Reason::ClaimDeleted,
         Step::RestartPod { .. } => Reason::PodRestarted,
     };
-    tracing::info!(step = step.name(), "{step}");
-    stage
-        .ctx
-        .events
-        .normal(stage.object, reason, &step.to_string())
-        .await;
+    let note = stage.cluster.qualify(&step.to_string());
+    tracing::info!(step = step.name(), "{note}");
+    stage.ctx.events.normal(stage.object, reason, &note).await;
 }

@@ -41,7 +41,7 @@ pub async fn apply(
     manifests: &[Manifest],
 ) -> Result<u32, Error> {
     let mut writes = 0;
-    if cluster.generate_auth && observed.auth == AuthView::Missing {
+    if cluster.is_first_group() && cluster.generate_auth && observed.auth == AuthView::Missing {
         generate_auth(ctx, cluster).await?;
         writes += 1;
     }

@@ -72,30 +72,46 @@ pub struct Manifest {
 pub fn names(cluster: &ValidatedCluster) -> Vec<(Kind, String)> {
     let group = cluster.group;
     let name = &cluster.name;
-    vec![
-        (Kind::ServiceAccount, name.service()),
+    let mut all = vec![
         (Kind::Service, name.peers(group)),
-        (Kind::Service, name.service()),
-        (Kind::Service, name.leader_service()),
         (Kind::PodDisruptionBudget, name.group(group)),
-        (Kind::PodMonitor, name.service()),
         (Kind::StatefulSet, name.group(group)),
-    ]
+    ];
+    if cluster.groups > 1 {
+        all.push((Kind::Service, name.group(group)));
+    }
+    if cluster.is_first_group() {
+        all.extend([
+            (Kind::ServiceAccount, name.service()),
+            (Kind::Service, name.service()),
+            (Kind::Service, name.leader_service()),
+            (Kind::PodMonitor, name.service()),
+        ]);
+    }
+    all
 }
 
-/// Builds every object, in the order in which they are applied.
+/// Builds a group's objects, in the order in which they are applied.
 pub fn build(cluster: &ValidatedCluster, replicas: u32, pod_monitors: bool) -> Vec<Manifest> {
     let mut all = vec![
-        access::service_account(cluster),
         services::peers(cluster),
-        services::client(cluster),
-        services::leader(cluster),
         access::disruption_budget(cluster),
+        statefulset::statefulset(cluster, replicas),
     ];
-    if pod_monitors && cluster.monitoring.pod_monitor {
-        all.push(monitoring::pod_monitor(cluster));
+    if cluster.groups > 1 {
+        all.push(services::group(cluster));
     }
-    all.push(statefulset::statefulset(cluster, replicas));
+    if cluster.is_first_group() {
+        all.extend([
+            access::service_account(cluster),
+            services::client(cluster),
+            services::leader(cluster),
+        ]);
+        if pod_monitors && cluster.monitoring.pod_monitor {
+            all.push(monitoring::pod_monitor(cluster));
+        }
+    }
+    all.sort_by_key(|one| one.kind);
     all.into_iter().map(seal).collect()
 }
 

@@ -7,7 +7,7 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{apply, observe, pass::End, status::refused};
+use super::{apply, observe, pass::End, status::refused, validate::ValidatedCluster};
 use crate::{
     conditions::{self, Type},
     context::Ctx,
@@ -34,7 +34,11 @@ pub(super) async fn finalize(ctx: &Ctx, object: &FlowerCluster) -> Result<End, E
     if !has_finalizer(object, FINALIZER) {
         return Ok(End::Gone);
     }
-    if let Some(mut cluster) = refused::readable(object) {
+    let groups: Vec<_> = refused::readable(object)
+        .iter()
+        .flat_map(ValidatedCluster::each_group)
+        .collect();
+    for mut cluster in groups {
         let status = object.status.clone().unwrap_or_default();
         let observed = observe::objects(ctx, &cluster, status).await?;
         // After `--cascade=orphan` the garbage collector may already have removed its finalizer.

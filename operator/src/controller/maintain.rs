@@ -6,6 +6,7 @@ use flower_api::{
     admin::{AdminApi, AdminError, Endpoint, OfMember, code},
     capacity::{Compact, Tune},
     ids::MemberId,
+    partitions::{GroupAddresses, SetGroups},
 };
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
@@ -50,6 +51,7 @@ pub(super) async fn run(stage: &Stage<'_>, template_hash: &str, plan: &mut Plan)
                     } | Task::CatchUp { .. }
                         | Task::Tune { .. }
                         | Task::RecordShape(_)
+                        | Task::Spread(_)
                 ) {
                     runner.warn(Reason::MaintenanceFailed, why).await;
                 } else {
@@ -118,7 +120,43 @@ impl Runner<'_> {
                 .await
             }
             Task::RecreateStatefulSet => self.orphan_pods().await,
+            Task::SetGroups(ref groups) => self.set_groups(groups).await,
+            Task::Spread(ordinal) => self.spread(ordinal).await,
         }
+    }
+
+    async fn set_groups(&self, groups: &[GroupAddresses]) -> Result<(), Error> {
+        let Some(view) = self.stage.view else {
+            return Ok(());
+        };
+        let (admin, at) = self.admin(view.leader_ordinal)?;
+        let call = SetGroups {
+            fence: self.stage.fence(None),
+            groups: groups.to_vec(),
+        };
+        admin
+            .set_groups(&at, &call)
+            .await
+            .map_err(self.failed("registering the groups with", view.leader_ordinal))?;
+        let note = format!("registered the addresses of {} groups", groups.len());
+        self.tell(Reason::GroupsRegistered, note).await;
+        Ok(())
+    }
+
+    async fn spread(&self, ordinal: Ordinal) -> Result<(), Error> {
+        let Some((view, member)) = self.stage.view.zip(self.facts.observed.member(ordinal)) else {
+            return Ok(());
+        };
+        let (admin, at) = self.admin(view.leader_ordinal)?;
+        let fence = self.stage.fence(Some(view.configuration.version));
+        admin
+            .transfer(&at, &OfMember { fence, member })
+            .await
+            .map_err(self.failed("transferring leadership to", ordinal))?;
+        let pod = self.facts.pod(ordinal);
+        let note = format!("pod {pod} takes over, to spread the leaders over nodes");
+        self.tell(Reason::LeadershipTransferred, note).await;
+        Ok(())
     }
 
     async fn resize(&self, ordinal: Ordinal) -> Result<(), Error> {

@@ -2,6 +2,8 @@
 
 use std::time::Instant;
 
+use prometheus::IntGaugeVec;
+
 use super::{
     act::Acted, observe::observed::AuthView, plan::Step, status::Inputs, validate::ValidatedCluster,
 };
@@ -45,59 +47,49 @@ impl Metrics {
         result
     }
 
-    /// Gauges of a cluster.
+    /// Sets the gauges of a cluster of one group.
     pub fn cluster(&self, cluster: &ValidatedCluster, inputs: &Inputs<'_>) {
+        self.groups(cluster, std::slice::from_ref(inputs));
+    }
+
+    /// Sets the gauges of a cluster and of each of its groups.
+    pub(super) fn groups(&self, cluster: &ValidatedCluster, all: &[Inputs<'_>]) {
         let labels = [cluster.namespace.as_str(), cluster.name.as_str()];
-        let role = |role: &str, number: usize| {
-            self.members
-                .with_label_values(&[labels[0], labels[1], role])
-                .set(whole(number));
-        };
-        let known = inputs.observed.group(cluster.group);
-        let asked = matches!(inputs.observed.auth, AuthView::Present(_));
-        let margin = match inputs.view {
-            Some(view) => {
-                let voters = view.voters();
-                let good = voters.iter().filter(|id| view.caught_up(**id)).count();
-                role("voter", voters.len());
-                role("learner", view.learners().len());
-                Some(whole(good) - whole(voters.len() / 2 + 1))
-            }
-            None if asked && known.is_some_and(|group| group.bootstrapped) => Some(-1),
-            // A group that is not there yet, or that could not be asked, has not lost its quorum.
-            None => None,
-        };
-        let silent = inputs.observed.nodes.len() - inputs.observed.reports().count();
-        role("unreachable", silent);
-        match margin {
-            Some(margin) => self.margin.with_label_values(&labels).set(margin),
-            None => drop(self.margin.remove_label_values(&labels)),
+        for inputs in all {
+            let labels = [labels[0], labels[1], &inputs.cluster.group.to_string()];
+            set(&self.group_margin, &labels, margin(inputs));
+            set(
+                &self.group_voters,
+                &labels,
+                inputs.view.map(|view| whole(view.voters().len())),
+            );
         }
-        let reports = || {
-            inputs
-                .observed
-                .reports()
-                .map(|(_, report)| &report.footprint)
+        set(&self.margin, &labels, all.iter().filter_map(margin).min());
+        let views = || all.iter().filter_map(|one| one.view);
+        let reports = || all.iter().flat_map(|one| one.observed.reports());
+        let role = |role, number: usize| {
+            set(
+                &self.members,
+                &[labels[0], labels[1], role],
+                Some(whole(number)),
+            )
         };
-        let stored = reports().map(|one| one.stored_bytes).max();
-        self.stored
-            .with_label_values(&labels)
-            .set(bytes(stored.unwrap_or(0)));
-        // Absent when one is unknown, never too small.
-        match reports().map(|one| one.resident_bytes).sum::<Option<u64>>() {
-            Some(resident) => self
-                .resident
-                .with_label_values(&labels)
-                .set(bytes(resident)),
-            None => drop(self.resident.remove_label_values(&labels)),
+        if views().count() == all.len() {
+            role("voter", views().map(|view| view.voters().len()).sum());
+            role("learner", views().map(|view| view.learners().len()).sum());
         }
-        let left = inputs.view.map_or(0, |view| {
-            let images = view.followers.values().filter_map(|lag| lag.image);
-            images
-                .map(|image| image.total_bytes.saturating_sub(image.sent_bytes))
-                .sum()
-        });
-        self.catching_up.with_label_values(&labels).set(bytes(left));
+        let asked: usize = all.iter().map(|one| one.observed.nodes.len()).sum();
+        role("unreachable", asked - reports().count());
+        let stored = all.iter().map(|one| one.observed.stored_bytes()).sum();
+        set(&self.stored, &labels, Some(bytes(stored)));
+        let resident: Option<u64> = reports().map(|(_, one)| one.footprint.resident_bytes).sum();
+        set(&self.resident, &labels, resident.map(bytes));
+        let left = views()
+            .flat_map(|view| view.followers.values())
+            .filter_map(|lag| lag.image)
+            .map(|image| image.total_bytes.saturating_sub(image.sent_bytes))
+            .sum();
+        set(&self.catching_up, &labels, Some(bytes(left)));
     }
 
     /// Exports `status.oomKills`, which survives restarts of both the pods and the operator.
@@ -111,6 +103,25 @@ impl Metrics {
         }
         counter.inc_by(total - counter.get());
     }
+}
+
+/// Sets a series, or removes it if the value is unknown.
+fn set(family: &IntGaugeVec, labels: &[&str], value: Option<i64>) {
+    match value {
+        Some(value) => family.with_label_values(labels).set(value),
+        None => drop(family.remove_label_values(labels)),
+    }
+}
+
+/// Voters that a group can lose. `None` if it does not exist yet or could not be asked.
+fn margin(inputs: &Inputs<'_>) -> Option<i64> {
+    let Some(view) = inputs.view else {
+        let asked = matches!(inputs.observed.auth, AuthView::Present(_));
+        return (asked && inputs.observed.group(inputs.cluster.group)?.bootstrapped).then_some(-1);
+    };
+    let voters = view.voters();
+    let good = voters.iter().filter(|id| view.caught_up(**id)).count();
+    Some(whole(good) - whole(voters.len() / 2 + 1))
 }
 
 fn bytes(number: u64) -> i64 {

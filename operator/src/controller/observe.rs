@@ -66,7 +66,8 @@ pub(super) async fn objects(
     observed.auth = auth(secret.as_ref());
     observed.generated_secret = secret
         .filter(|secret| {
-            cluster.auth_secret == cluster.name.auth_secret()
+            cluster.is_first_group()
+                && cluster.auth_secret == cluster.name.auth_secret()
                 && labels::belong_to(secret.labels(), &cluster.name)
         })
         .map(|secret| secret.metadata);

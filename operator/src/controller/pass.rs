@@ -4,26 +4,25 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
 
 use super::{
-    act::{self, Acted, Stage},
-    admission, apply, build, classes, deletion, maintain, metadata,
-    observe::{
-        self,
-        observed::{AppView, Observed},
-        raft_view::RaftView,
-    },
-    plan::{self, Facts, Hold, Plan, Requeue, Step},
-    status::{self, Inputs, outlook, refused},
+    act::Acted,
+    admission, apply, build, classes,
+    converge::{self, Outcome, objection},
+    deletion,
+    groups::{self, Group},
+    observe::{self, observed::Observed},
+    plan::{Plan, Requeue, Step},
+    report::{save, summarize, tell},
+    status::{self, refused},
     validate::{self, Refusal, ValidatedCluster},
 };
 use crate::{
-    conditions::{Reason, Type},
     context::Ctx,
     crd::{FlowerCluster, FlowerClusterStatus},
     error::Error,
 };
 
-/// How a pass ended.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How a pass ended. Of several groups, the earliest variant counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum End {
     /// The object is gone or going; owner references clean up.
     Gone,
@@ -66,102 +65,79 @@ pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
         Ok(cluster) => cluster,
         Err(refusal) => return refuse(ctx, object, &old, refusal).await,
     };
-    let mut observed = observe::observe(ctx, &cluster, old.clone()).await?;
-    let mut cluster = keep_image(&object, cluster, &observed);
-    if let Err(refusal) = validate::validate_against(&cluster, observed.statefulset.as_ref()) {
+    let mut groups = groups::observe(ctx, &cluster, &old).await?;
+    if let Err(refusal) = validate_live(&groups) {
         return refuse(ctx, object, &old, refusal).await;
     }
     // An orphaning deletion may have begun since the object was read. Adopting for a deleted
     // owner would hand the objects to the garbage collector.
-    if observed.orphans && read(ctx, cached).await?.as_ref() != Some(&object) {
+    let orphans = groups.iter().any(|group| group.observed.orphans);
+    if orphans && read(ctx, cached).await?.as_ref() != Some(&object) {
         return Ok(End::Stepped);
     }
+    let image = keep_image(&object, cluster, &groups[0].observed).image;
+    for group in &mut groups {
+        group.cluster.image.clone_from(&image);
+    }
+    converge_all(ctx, object, &old, groups).await
+}
+
+fn validate_live(groups: &[Group]) -> Result<(), Refusal> {
+    groups.iter().try_for_each(
+        |Group {
+             cluster, observed, ..
+         }| {
+            validate::keeps_groups(
+                cluster.groups,
+                observed.topology.registered.as_ref().map_or(0, Vec::len),
+            )?;
+            validate::validate_against(cluster, observed.statefulset.as_ref())
+        },
+    )
+}
+
+/// Adds the operator's settings, and the observations that depend on the final pod template.
+async fn complete(ctx: &Ctx, group: &mut Group) -> Result<(), Error> {
+    let Group {
+        cluster, observed, ..
+    } = group;
     for (key, value) in ctx.settings.pod_monitor_labels.iter().cloned() {
         cluster.monitoring.labels.entry(key).or_insert(value);
     }
-    cluster.equivalent_template = build::statefulset::equivalent_template(&cluster, &observed);
-    observed.pod_rejected = admission::missing_pod(ctx, &cluster, &observed).await?;
-    observed.storage_classes = classes::read(ctx, &cluster, &observed).await;
-    converge(ctx, object, &old, cluster, observed).await
+    cluster.equivalent_template = build::statefulset::equivalent_template(cluster, observed);
+    observed.pod_rejected = admission::missing_pod(ctx, cluster, observed).await?;
+    observed.storage_classes = classes::read(ctx, cluster, observed).await;
+    Ok(())
 }
 
-/// Plans, applies, takes at most one step, and writes the status.
-async fn converge(
+/// Plans, applies, takes at most one step in each group, and writes the status once.
+async fn converge_all(
     ctx: &Ctx,
     mut object: FlowerCluster,
     old: &FlowerClusterStatus,
-    cluster: ValidatedCluster,
-    mut observed: Observed,
+    mut groups: Vec<Group>,
 ) -> Result<End, Error> {
-    let template_hash = build::statefulset::template_hash(&cluster);
-    let planned = |observed: &Observed| {
-        plan::plan(Facts {
-            cluster: &cluster,
-            observed,
-            template_hash: &template_hash,
-        })
-    };
-    let mut plan = planned(&observed);
-    if plan.apply {
+    for group in &mut groups {
+        complete(ctx, group).await?;
+    }
+    let mut plans = groups::plan_all(&mut groups);
+    if let Some(plan) = plans.iter_mut().find(|plan| plan.apply) {
         plan.also(objection(deletion::protect(ctx, &mut object).await)?);
     }
-    let view = RaftView::of(&cluster.name, cluster.group, &observed).ok();
-    let Written { unapplied, unkept } =
-        write_objects(ctx, &cluster, &observed, view.as_ref(), &plan).await?;
-    if unapplied.is_some() {
-        // No step rests on objects that are not there.
-        plan.step = Step::None;
+    let mut outcomes = Vec::new();
+    for (group, plan) in groups.iter_mut().zip(plans) {
+        outcomes.push(converge::run(ctx, &mut object, group, plan).await?);
+        group.observed.status = object.status.clone().unwrap_or_default();
     }
-    let stage = Stage {
-        ctx,
-        object: &object,
-        cluster: &cluster,
-        observed: &observed,
-        view: view.as_ref(),
-    };
-    let acted = match &unapplied {
-        Some((_, hold)) => Acted::Held(hold.clone()),
-        None => {
-            maintain::run(&stage, &template_hash, &mut plan).await;
-            ctx.metrics
-                .step(&plan.step, act::act(&stage, &plan))
-                .await?
-        }
-    };
-    if let (Acted::BundleRefused(why), AppView::Bundle { refused, .. }) =
-        (&acted, &mut observed.app)
-    {
-        // What there is to do besides, which this pass must not call done.
-        *refused = Some(why.clone());
-        plan = planned(&observed);
-    }
-    plan.also(unkept);
-    let object = newest(object, &acted, &mut observed);
-    let inputs = Inputs {
-        cluster: &cluster,
-        observed: &observed,
-        view: view.as_ref(),
-        plan: &plan,
-        acted: &acted,
-        now: (ctx.now)(),
-    };
-    let status = report(ctx, &object, &inputs).await;
+    let status = summarize(ctx, &object, &groups, &outcomes).await;
     tell(ctx, &object, old, &status).await;
     save(ctx, object, status).await?;
-    match unapplied {
-        // Told; tried again after a backoff.
-        Some((error, _)) => Err(error),
-        None => Ok(end(&plan, &acted)),
-    }
-}
-
-/// The object as it is after the pass's step, which may have saved it.
-fn newest(object: FlowerCluster, acted: &Acted, observed: &mut Observed) -> FlowerCluster {
-    let Acted::Saved(saved) = acted else {
-        return object;
-    };
-    observed.status = saved.status.clone().unwrap_or_default();
-    saved.as_ref().clone()
+    outcomes
+        .into_iter()
+        .try_fold(End::Settled, |soonest, one| match one.error {
+            Some(error) => Err(error),
+            None => Ok(soonest.min(end(&one.plan, &one.acted))),
+        })
 }
 
 /// Reads the live object. Drops its in-memory state if it is deleted or being deleted.
@@ -213,79 +189,6 @@ fn keep_image(
     cluster
 }
 
-/// What the API server did not take. It is to be told, and the rest of the cluster looked after.
-#[derive(Default)]
-struct Written {
-    /// An object, and why: no step rests on what is not there.
-    unapplied: Option<(Error, Hold)>,
-    /// Why a label or an owner is not as it should be. Steps are made all the same: that of a pod
-    /// may change with the pod only.
-    unkept: Option<Hold>,
-}
-
-/// What the API server has against a write, as a hold.
-fn objection<T>(done: Result<T, Error>) -> Result<Option<Hold>, Error> {
-    let Err(error) = done else { return Ok(None) };
-    match error.objection() {
-        Some(why) => Ok(Some(Hold::new(Reason::ApplyFailed, why))),
-        None => Err(error),
-    }
-}
-
-/// The objects to apply. A live StatefulSet keeps its immutable claim template until it is recreated.
-fn manifests(cluster: &ValidatedCluster, observed: &Observed, plan: &Plan) -> Vec<build::Manifest> {
-    let mut cluster = cluster.clone();
-    if let Some((size, class)) = observed.claim_template() {
-        if size.bytes() != cluster.storage_size.bytes() {
-            cluster.storage_size = size;
-        }
-        cluster.storage_class = class;
-    }
-    let mut all = build::build(&cluster, plan.statefulset_replicas, observed.pod_monitors);
-    all.retain(|one| one.kind != build::Kind::StatefulSet || !observed.statefulset_terminating());
-    all
-}
-
-/// Writes what differs, when the plan allows it.
-async fn write_objects(
-    ctx: &Ctx,
-    cluster: &ValidatedCluster,
-    observed: &Observed,
-    view: Option<&RaftView>,
-    plan: &Plan,
-) -> Result<Written, Error> {
-    let mut written = Written::default();
-    if !plan.apply {
-        written.unkept = objection(apply::release_claims(ctx, cluster, observed).await)?;
-        return Ok(written);
-    }
-    // First what clients depend on: it must not wait for an object that is refused.
-    if let Some(view) = view {
-        written.unkept = objection(apply::roles(ctx, cluster, observed, view).await)?;
-    }
-    let manifests = manifests(cluster, observed, plan);
-    let applied = apply::apply(ctx, cluster, observed, &manifests).await;
-    // Whatever became of the objects: whether the data goes with the cluster does not hang on them.
-    let owned = apply::claim_owners(ctx, cluster, observed).await;
-    if let Err(error) = applied {
-        let refused = |why| Hold::new(Reason::ApplyRefused, why);
-        let failed = |why| Hold::new(Reason::ApplyFailed, why);
-        let hold = error.refusal().map(refused);
-        return match hold.or_else(|| error.objection().map(failed)) {
-            Some(hold) => {
-                written.unapplied = Some((error, hold));
-                Ok(written)
-            }
-            None => Err(error),
-        };
-    }
-    let owned = objection(owned)?;
-    let pruned = objection(apply::prune(ctx, cluster, observed, &manifests).await)?;
-    let labelled = objection(metadata::sync(ctx, cluster, observed).await)?;
-    written.unkept = written.unkept.or(owned).or(pruned).or(labelled);
-    Ok(written)
-}
-
 /// Nothing of a refused spec is carried out. What runs is looked after and told all the same:
 /// leaders move and voters die whatever the spec says.
 async fn refuse(
@@ -316,130 +219,39 @@ async fn watch(
     };
     let live = observe::statefulset(ctx, &asked).await?;
     let cluster = refused::as_made(asked, old, live.as_ref());
-    let observed = observe::observe(ctx, &cluster, old.clone()).await?;
-    let released = apply::release_claims(ctx, &cluster, &observed).await;
-    if !refused::can_be_told(&cluster, &observed) {
-        return released.map(|_| None);
-    }
-    let mut unkept = objection(released)?;
-    let view = RaftView::of(&cluster.name, cluster.group, &observed).ok();
-    if let Some(view) = &view {
-        unkept = unkept.or(objection(
-            apply::roles(ctx, &cluster, &observed, view).await,
-        )?);
-    }
-    let mut plan = refused::plan(&cluster, refusal);
-    plan.also(unkept);
-    let inputs = Inputs {
-        cluster: &cluster,
-        observed: &observed,
-        view: view.as_ref(),
-        plan: &plan,
-        acted: &Acted::Nothing,
-        now: (ctx.now)(),
-    };
-    Ok(Some(report(ctx, object, &inputs).await))
-}
-
-/// Computes the status, updates the metrics, and publishes warnings about new risks.
-async fn report(ctx: &Ctx, object: &FlowerCluster, inputs: &Inputs<'_>) -> FlowerClusterStatus {
-    let old = &inputs.observed.status;
-    let status = status::compute(old, inputs);
-    ctx.metrics.cluster(inputs.cluster, inputs);
-    ctx.metrics.oom_kills(inputs.cluster, status.oom_kills);
-    for pod in status::new_oom_kills(inputs) {
-        let message = format!("pod {pod} was OOM-killed; raise spec.resources.limits.memory");
-        ctx.events
-            .warning(object, Reason::OOMKilled, &message)
-            .await;
-    }
-    if let Some((reason, message)) = outlook::snapshot_event(old, &status) {
-        ctx.events.normal(object, reason, &message).await;
-    }
-    for reason in [Reason::StorageFull, Reason::VotersColocated] {
-        if !old.conditions.iter().any(|one| one.reason == reason.name())
-            && let Some(new) = status
-                .conditions
-                .iter()
-                .find(|one| one.reason == reason.name())
-        {
-            ctx.events.warning(object, reason, &new.message).await;
-        }
-    }
-    status
-}
-
-/// Events when the reason to wait, or what keeps the application, is another than before.
-async fn tell(
-    ctx: &Ctx,
-    object: &FlowerCluster,
-    old: &FlowerClusterStatus,
-    new: &FlowerClusterStatus,
-) {
-    let plan = |status: &FlowerClusterStatus| status.plan.clone().unwrap_or_default();
-    let (before, after) = (plan(old), plan(new));
-    if before.hold != after.hold
-        && let Some(reason) = after.hold.as_deref().and_then(Reason::parse)
+    let mut groups = groups::observe(ctx, &cluster, old).await?;
+    // Groups that only the refused spec asks for do not exist.
+    groups.truncate(old.groups.len().max(1));
+    let known = refused::can_be_told(&cluster, &groups[0].observed);
+    let mut outcomes = Vec::new();
+    for Group {
+        cluster,
+        observed,
+        view,
+        ..
+    } in &groups
     {
-        let message = after.message.unwrap_or_default();
-        if reason.is_expected() {
-            ctx.events.normal(object, reason, &message).await;
-        } else {
-            ctx.events.warning(object, reason, &message).await;
+        let released = apply::release_claims(ctx, cluster, observed).await;
+        if !known {
+            released?;
+            continue;
         }
+        let mut unkept = objection(released)?;
+        if let Some(view) = view {
+            unkept = unkept.or(objection(apply::roles(ctx, cluster, observed, view).await)?);
+        }
+        let mut plan = refused::plan(cluster, refusal);
+        plan.also(unkept);
+        outcomes.push(Outcome {
+            plan,
+            acted: Acted::Nothing,
+            error: None,
+        });
     }
-    if let Some(now) = Trouble::of(new)
-        && Trouble::of(old).is_none_or(|before| !now.is_told_by(&before))
-    {
-        ctx.events.warning(object, now.reason, now.message).await;
+    if !known {
+        return Ok(None);
     }
-}
-
-/// What keeps the application from being deployed.
-struct Trouble<'a> {
-    reason: Reason,
-    message: &'a str,
-    bundle: Option<&'a str>,
-}
-
-impl<'a> Trouble<'a> {
-    fn of(status: &'a FlowerClusterStatus) -> Option<Self> {
-        let app = Type::AppDeployed.as_str();
-        let conditions = &status.conditions;
-        let found = conditions.iter().find(|one| one.type_ == app)?;
-        let reason = Reason::parse(&found.reason)?;
-        let expected = [Reason::Deployed, Reason::Deploying, Reason::Building];
-        (!expected.contains(&reason)).then(|| Self {
-            reason,
-            message: &found.message,
-            bundle: status
-                .app
-                .as_ref()
-                .and_then(|app| app.wanted_hash.as_deref()),
-        })
-    }
-    /// Whether an event about `before` has said it all. A refused bundle is tried again and
-    /// again, and the numbers in the answer, such as the rows of a table, change by themselves.
-    fn is_told_by(&self, before: &Self) -> bool {
-        let words = |text: &'a str| text.chars().filter(|one| !one.is_ascii_digit());
-        self.reason == before.reason
-            && self.bundle == before.bundle
-            && words(self.message).eq(words(before.message))
-    }
-}
-
-/// Writes the status when it differs from what was read.
-async fn save(
-    ctx: &Ctx,
-    mut object: FlowerCluster,
-    status: FlowerClusterStatus,
-) -> Result<(), Error> {
-    if object.status.as_ref() == Some(&status) {
-        return Ok(());
-    }
-    object.status = Some(status);
-    status::write(ctx, &object).await?;
-    Ok(())
+    Ok(Some(summarize(ctx, object, &groups, &outcomes).await))
 }
 
 fn end(plan: &Plan, acted: &Acted) -> End {

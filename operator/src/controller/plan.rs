@@ -1,6 +1,5 @@
 //! (spec, what was observed) → what to do next: at most one step, and why nothing more. Pure:
-//! no clock, no client, no randomness. Speaks of groups, ordinals and member ids, so that
-//! several groups and other workloads than StatefulSets can come later.
+//! no clock, no client, no randomness. Each group is planned separately.
 
 use flower_api::{
     capacity::Capacity,
@@ -23,6 +22,7 @@ mod catch_up;
 mod compaction;
 pub mod copies;
 mod expansion;
+mod groups;
 pub mod membership;
 pub mod recovery;
 mod replacement;
@@ -30,6 +30,7 @@ mod resize;
 pub mod rollout;
 pub mod scale;
 mod space;
+pub(crate) mod spread;
 pub mod step;
 mod storage;
 pub(crate) mod tasks;
@@ -189,7 +190,8 @@ pub fn plan(facts: Facts<'_>) -> Plan {
         configuration: view.as_ref().ok().map(|view| view.configuration.version),
         requeue: Requeue::Later,
     };
-    if let Some(hold) = standstill(facts, view.as_ref().ok()) {
+    if let Some(hold) = standstill(facts, view.as_ref().ok()).or_else(|| groups::unsupported(facts))
+    {
         plan.apply = false;
         plan.hold = Some(hold);
         plan.requeue = Requeue::Soon;
@@ -211,10 +213,14 @@ pub fn plan(facts: Facts<'_>) -> Plan {
             }
         }
     }
-    // Poll during a snapshot transfer, to report its progress.
+    // Poll during a snapshot transfer or a deployment, to report its progress.
     let sending = view.is_ok_and(|view| view.followers.values().any(|lag| lag.image.is_some()));
+    let deploying = observed
+        .reports()
+        .filter_map(|(_, report)| report.partitioning.as_ref())
+        .any(|counts| counts.deploying > 0);
     plan.requeue = match (&plan.step, &plan.hold) {
-        (Step::None, None) if !sending => Requeue::Later,
+        (Step::None, None) if !sending && !deploying => Requeue::Later,
         (Step::None, _) => Requeue::Soon,
         _ => Requeue::Now,
     };
@@ -230,6 +236,7 @@ fn concerns<'a>(
         Box::new(move || auth(facts)),
         Box::new(move || storage::recreating(facts)),
         Box::new(move || admission(facts)),
+        Box::new(move || groups::identity(facts)),
         Box::new(move || match view {
             Ok(_) => Verdict::Pass,
             Err(_) => copies::fork(facts),
@@ -258,6 +265,7 @@ fn concerns<'a>(
             all.push(Box::new(move || scale::shrink(facts, view)));
             all.push(Box::new(move || volumes::leftovers(facts, view)));
             all.push(Box::new(move || rollout::next(facts, view)));
+            all.push(Box::new(move || groups::registration(facts, view)));
             all.push(Box::new(move || membership::missing(facts, view)));
             all.push(Box::new(move || release(facts, view)));
             all.push(Box::new(move || resize::progress(facts)));
@@ -383,7 +391,9 @@ fn deploy(facts: Facts<'_>, view: &RaftView) -> Verdict {
 /// that of a ConfigMap.
 fn release(facts: Facts<'_>, view: &RaftView) -> Verdict {
     match (&facts.observed.app, &view.managed_by) {
-        (AppView::Unmanaged, Some(_)) => Verdict::Do(Step::ReleaseApp),
+        (AppView::Unmanaged, Some(_)) if facts.cluster.is_first_group() => {
+            Verdict::Do(Step::ReleaseApp)
+        }
         _ => Verdict::Pass,
     }
 }

@@ -4,13 +4,14 @@
 
 pub mod footprint;
 pub mod health;
+mod merge;
 pub(super) mod outlook;
 pub mod refused;
 pub(super) mod risks;
 
 use flower_api::{
     ids::MemberId,
-    report::{Lifecycle, Role},
+    report::{Lifecycle, Report, Role},
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::{Api, ResourceExt, api::PostParams};
@@ -54,38 +55,45 @@ pub struct Inputs<'a> {
     pub now: Timestamp,
 }
 
-/// The status after a pass.
+impl Inputs<'_> {
+    fn leader_report(&self) -> Option<&Report> {
+        self.observed.report(self.view?.leader_ordinal)
+    }
+}
+
+/// The status of a cluster of one group after a pass.
 pub fn compute(old: &FlowerClusterStatus, inputs: &Inputs<'_>) -> FlowerClusterStatus {
-    let Inputs {
-        cluster, observed, ..
-    } = inputs;
+    compute_all(old, std::slice::from_ref(inputs))
+}
+
+/// The status after a pass, from the inputs of all groups in order.
+pub(super) fn compute_all(old: &FlowerClusterStatus, all: &[Inputs<'_>]) -> FlowerClusterStatus {
+    let inputs = &all[0];
+    let cluster = inputs.cluster;
+    let observed: Vec<&Observed> = all.iter().map(|one| one.observed).collect();
     let mut status = old.clone();
     status.observed_generation = Some(cluster.generation);
-    if status.image.is_none() && observed.has_run(&cluster.image) {
+    if status.image.is_none() && inputs.observed.has_run(&cluster.image) {
         status.image = Some(cluster.image.clone());
     }
     status.selector = Some(labels::text(&labels::selector(&cluster.name)));
-    status.replicas = count(observed.pods.len());
-    status.ready_replicas = count(observed.pods.values().filter(|pod| pod.serves()).count());
-    let capacities = observed
-        .claims
-        .values()
-        .filter_map(|claim| claim.capacity.clone());
+    let pods = || observed.iter().flat_map(|one| one.pods.values());
+    status.replicas = count(pods().count());
+    status.ready_replicas = count(pods().filter(|pod| pod.serves()).count());
+    let claims = observed.iter().flat_map(|one| one.claims.values());
+    let capacities = claims.filter_map(|claim| claim.capacity.clone());
     status.storage = capacities.min_by_key(|size| amount::milli(size));
-    status.oom_kills = old
-        .oom_kills
-        .saturating_add(count(new_oom_kills(inputs).len()));
-    status.group_count = 1;
-    status.groups = vec![group(old, inputs)];
-    status.leaders = inputs
-        .view
-        .map(|view| cluster.name.pod(cluster.group, view.leader_ordinal));
+    let oom_kills = all.iter().flat_map(new_oom_kills).count();
+    status.oom_kills = old.oom_kills.saturating_add(count(oom_kills));
+    status.group_count = count(all.len());
+    status.groups = all.iter().map(|one| group(old, one)).collect();
+    let leaders = status.groups.iter().filter_map(|one| one.leader.clone());
+    status.leaders = leaders.reduce(|list, pod| format!("{list},{pod}"));
     status.app = app(inputs);
-    status.footprint = footprint::compute(old.footprint.as_ref(), observed, inputs.now);
-    outlook::update(old, &mut status, inputs);
-    let hold = hold(inputs);
-    status.plan = plan_status(inputs, hold.as_ref());
-    let wanted = health::conditions(inputs, &status, hold.as_ref());
+    status.footprint = footprint::of_groups(old.footprint.as_ref(), &observed, inputs.now);
+    outlook::update(old, &mut status, all);
+    status.plan = merge::plan(all);
+    let wanted = merge::conditions(all, &status);
     let says = |type_, is| {
         wanted
             .iter()
@@ -168,7 +176,10 @@ fn group(old: &FlowerClusterStatus, inputs: &Inputs<'_>) -> GroupStatus {
     group.group = cluster.group;
     if let Some(view) = inputs.view {
         // Before its identity is saved, the group may be that of a deleted FlowerCluster.
-        let ours = old.cluster_id.is_some();
+        let ours = old.cluster_id.is_some()
+            && inputs
+                .leader_report()
+                .is_some_and(|report| report.identity.cluster == old.cluster_id);
         group.bootstrapped |= ours;
         group.formed |= ours && view.formed;
         group.term = Some(view.term);
@@ -177,6 +188,20 @@ fn group(old: &FlowerClusterStatus, inputs: &Inputs<'_>) -> GroupStatus {
     group.leader = inputs
         .view
         .map(|view| cluster.name.pod(cluster.group, view.leader_ordinal));
+    if let Some(counts) = inputs
+        .leader_report()
+        .and_then(|report| report.partitioning.as_ref())
+    {
+        group.partitions = count(counts.partitions as usize);
+        group.deploying_partitions = count(counts.deploying as usize);
+        group.failed_partitions = count(counts.failed as usize);
+    }
+    group.registered = inputs
+        .observed
+        .topology
+        .has(cluster.group)
+        .unwrap_or(group.registered);
+    group.plan = plan_status(inputs, hold(inputs).as_ref()).filter(|_| cluster.groups > 1);
     group.members = members(inputs);
     group.fork = copies::fork_status(cluster, inputs.observed, inputs.view.is_some());
     group

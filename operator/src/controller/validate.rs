@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use flower_api::{
     ids::GroupId,
     limits::{self, GIB, MIB},
+    partitions::MAX_GROUPS,
     sizing::{self, CachePolicy, MemoryPlan, Workload},
 };
 use k8s_openapi::{
@@ -48,8 +49,10 @@ pub struct ValidatedCluster {
     pub generation: i64,
     /// When the object was made.
     pub created: Option<Time>,
-    /// The one group there is for now.
+    /// The group to build and plan for.
     pub group: GroupId,
+    /// Number of groups.
+    pub groups: u32,
     /// Voters wanted.
     pub replicas: u32,
     /// Image of the node.
@@ -99,6 +102,18 @@ pub struct ValidatedCluster {
 }
 
 impl ValidatedCluster {
+    /// Whether this is group 0, which also looks after the objects that all groups share.
+    pub fn is_first_group(&self) -> bool {
+        self.group == GroupId(0)
+    }
+    /// The spec of each group. Only group 0 has an application, which it passes on to the others.
+    pub fn each_group(&self) -> impl Iterator<Item = Self> {
+        (0..self.groups).map(|number| Self {
+            group: GroupId(number),
+            app: self.app.clone().filter(|_| number == 0),
+            ..self.clone()
+        })
+    }
     /// Owner reference to the FlowerCluster. It does not block the owner's deletion: that
     /// would need a right on finalizers, and nothing here must be gone before the owner.
     pub fn owner(&self) -> OwnerReference {
@@ -109,6 +124,13 @@ impl ValidatedCluster {
             uid: self.uid.clone(),
             controller: Some(true),
             block_owner_deletion: None,
+        }
+    }
+    /// Prefixes a message with its group, if there are several.
+    pub(crate) fn qualify(&self, message: &str) -> String {
+        match self.groups {
+            1 => message.to_owned(),
+            _ => format!("group {}: {message}", self.group),
         }
     }
     /// `namespace/name`.
@@ -144,19 +166,8 @@ fn refuse<T>(reason: Reason, message: impl Into<String>) -> Result<T, Refusal> {
 /// What is wrong, for the condition `Accepted`.
 pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<ValidatedCluster, Refusal> {
     let spec = &object.spec;
-    let name = match ClusterName::new(&object.name_any()) {
-        Ok(name) => name,
-        Err(message) => return refuse(Reason::NameInvalid, message),
-    };
-    if ![1, 3, 5, 7].contains(&spec.replicas) {
-        return refuse(
-            Reason::ReplicasInvalid,
-            format!(
-                "spec.replicas is {}; it must be 1, 3, 5 or 7, because an even count adds no fault tolerance",
-                spec.replicas
-            ),
-        );
-    }
+    let name =
+        ClusterName::new(&object.name_any()).or_else(|why| refuse(Reason::NameInvalid, why))?;
     let (resources, limit) = memory::resources(&spec.resources)?;
     let cache = memory::cache_policy(&spec.cache)?;
     let memory = match memory_plan(limit, cache, &spec.pod) {
@@ -175,7 +186,8 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         generation: object.metadata.generation.unwrap_or_default(),
         created: object.metadata.creation_timestamp.clone(),
         group: GroupId(0),
-        replicas: u32::try_from(spec.replicas).unwrap_or(1),
+        groups: groups(object)?,
+        replicas: replicas(spec)?,
         image: image.unwrap_or_else(|| default_image.to_owned()),
         pull_policy: spec.image_pull_policy.as_str(),
         pull_secrets: spec
@@ -208,6 +220,50 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         equivalent_template: None,
         name,
     })
+}
+
+fn replicas(spec: &FlowerClusterSpec) -> Result<u32, Refusal> {
+    if ![1, 3, 5, 7].contains(&spec.replicas) {
+        return refuse(
+            Reason::ReplicasInvalid,
+            format!(
+                "spec.replicas is {}; it must be 1, 3, 5 or 7, because an even count adds no fault tolerance",
+                spec.replicas
+            ),
+        );
+    }
+    Ok(spec.replicas.unsigned_abs())
+}
+
+fn groups(object: &FlowerCluster) -> Result<u32, Refusal> {
+    let groups = object.spec.groups;
+    if !(1..=MAX_GROUPS).contains(&groups) {
+        return refuse(
+            Reason::GroupsInvalid,
+            format!("spec.groups is {groups}; it must be from 1 to {MAX_GROUPS}"),
+        );
+    }
+    keeps_groups(
+        groups,
+        object
+            .status
+            .as_ref()
+            .map_or(0, |status| status.groups.len()),
+    )?;
+    Ok(groups)
+}
+
+/// Refuses a spec with fewer groups than the cluster already has.
+pub(super) fn keeps_groups(wanted: u32, existing: usize) -> Result<(), Refusal> {
+    if existing > wanted as usize {
+        return refuse(
+            Reason::GroupsInvalid,
+            format!(
+                "spec.groups is {wanted}, but the cluster has {existing} groups and none can be removed; set it to at least {existing}"
+            ),
+        );
+    }
+    Ok(())
 }
 
 /// Checks what only the live objects can tell.

@@ -25,7 +25,7 @@ pub struct FlowerClusterStatus {
     /// Last image that was rolled out. Used when `spec.image` is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
-    /// Number of pods.
+    /// Number of pods in all groups.
     #[serde(default)]
     pub replicas: i32,
     /// Number of ready pods.
@@ -52,7 +52,7 @@ pub struct FlowerClusterStatus {
     /// Number of Raft groups.
     #[serde(default)]
     pub group_count: i32,
-    /// Name of the leader's pod.
+    /// Names of the leaders' pods, separated by commas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaders: Option<String>,
     /// Status of each Raft group.
@@ -125,6 +125,21 @@ pub struct GroupStatus {
     /// Number of voters.
     #[serde(default)]
     pub voters: i32,
+    /// Whether group 0 routes requests to this group. Absent in a cluster of one group.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub registered: bool,
+    /// Number of named partitions.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub partitions: i32,
+    /// Partitions that are still switching to the current application.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub deploying_partitions: i32,
+    /// Partitions that rejected the current application and keep their previous version.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub failed_partitions: i32,
+    /// The next step or hold of this group. Absent in a cluster of one group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub plan: Option<PlanStatus>,
     /// Pods and members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,
@@ -199,7 +214,7 @@ pub struct FootprintStatus {
     /// Total resident memory of all replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resident_bytes: Option<i64>,
-    /// Key and value bytes on the largest replica.
+    /// Key and value bytes on the largest replica, summed over the groups.
     pub stored_bytes: i64,
     /// Total file size of all replicas.
     pub file_bytes: i64,

@@ -111,13 +111,14 @@ metadata:
     name: orders
     uid: 5f6e7d8c-uid
   annotations:
-    flowerdb.dev/applied-hash: c1662c3bcb2c516c
+    flowerdb.dev/applied-hash: b23a5e90e818c5cf
 spec:
   type: ClusterIP
   selector:
     app.kubernetes.io/instance: orders
     app.kubernetes.io/name: flower
     flowerdb.dev/cluster: orders
+    flowerdb.dev/group: '0'
     flowerdb.dev/role: leader
   ports:
   - name: client

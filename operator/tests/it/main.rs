@@ -9,6 +9,7 @@ mod crd;
 mod docs;
 mod fuzz;
 mod golden;
+mod groups;
 mod membership;
 mod ownership;
 mod plan;

@@ -53,10 +53,27 @@ pub fn client(cluster: &ValidatedCluster) -> Manifest {
     )
 }
 
-/// The leader's pod, by the role label that the operator keeps. Saves a hop; nothing relies
+/// The ready pods of one group, for clients that know where their partition is.
+pub fn group(cluster: &ValidatedCluster) -> Manifest {
+    manifest(
+        cluster,
+        Kind::Service,
+        cluster.name.group(cluster.group),
+        json!({ "labels": labels::group_object(&cluster.name, cluster.group) }),
+        json!({
+            "spec": {
+                "type": "ClusterIP",
+                "selector": labels::group_selector(&cluster.name, cluster.group),
+                "ports": [port("client", ports::CLIENT)],
+            },
+        }),
+    )
+}
+
+/// Group 0's leader, by the role label that the operator keeps. Saves a hop; nothing relies
 /// on it, as every node forwards to the leader.
 pub fn leader(cluster: &ValidatedCluster) -> Manifest {
-    let mut selector = labels::selector(&cluster.name);
+    let mut selector = labels::group_selector(&cluster.name, cluster.group);
     selector.insert(labels::ROLE.to_owned(), "leader".to_owned());
     manifest(
         cluster,

@@ -331,6 +331,9 @@ fn env(cluster: &ValidatedCluster, namespace: &str) -> Vec<Value> {
         var("FLOWER_LOG_FORMAT", "json".to_owned()),
         var("FLOWER_STOP_GRACE_MS", STOP_GRACE_MS.to_string()),
     ]);
+    if !cluster.is_first_group() {
+        all.push(var("FLOWER_JOIN_CLUSTER", "true".to_owned()));
+    }
     all.extend(cluster.pod.env.iter().map(|one| json!(one)));
     all
 }

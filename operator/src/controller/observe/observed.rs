@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
     ids::{ClusterId, GroupId, MemberId},
+    partitions::GroupAddresses,
     report::Report,
 };
 use k8s_openapi::{
@@ -67,6 +68,33 @@ pub struct Observed {
     pub pod_monitors: bool,
     /// Status as it was read, `default` when there is none.
     pub status: FlowerClusterStatus,
+    /// What this group needs to know about the whole cluster.
+    pub topology: Topology,
+}
+
+/// Facts derived from all groups.
+#[derive(Debug, Clone, Default)]
+pub struct Topology {
+    /// The groups registered with group 0; `None` while it has no leader.
+    pub registered: Option<Vec<GroupAddresses>>,
+    /// Number of groups, counted from 0, that are ready to be registered.
+    pub formed: u32,
+    /// Some member runs a version without support for groups.
+    pub unsupported: bool,
+    /// The pod that should take over this group to spread leaders over Kubernetes nodes.
+    pub better_leader: Option<Ordinal>,
+}
+
+impl Topology {
+    /// Whether `group` is registered; `None` while group 0 has no leader.
+    pub fn has(&self, group: GroupId) -> Option<bool> {
+        Some(
+            self.registered
+                .as_ref()?
+                .iter()
+                .any(|one| one.group == group),
+        )
+    }
 }
 
 /// A pod.
@@ -372,6 +400,13 @@ impl Observed {
             NodeView::Reported(report) => Some((*ordinal, report.as_ref())),
             NodeView::Unreachable { .. } => None,
         })
+    }
+    /// Key and value bytes on the largest replica.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        let sizes = self
+            .reports()
+            .map(|(_, report)| report.footprint.stored_bytes);
+        sizes.max().unwrap_or(0)
     }
     /// The member that a node is now; `None` when it did not say.
     pub fn member(&self, ordinal: Ordinal) -> Option<MemberId> {

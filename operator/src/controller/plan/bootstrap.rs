@@ -3,7 +3,7 @@
 
 use flower_api::{ids::ClusterId, report::Lifecycle};
 
-use super::{Facts, Hold, Step, Verdict, copies};
+use super::{Facts, Hold, Step, Verdict, copies, groups};
 use crate::{
     conditions::Reason,
     controller::observe::{observed::NodeView, raft_view::NoLeader},
@@ -91,10 +91,19 @@ fn saved_but_absent(facts: Facts<'_>, cluster: &ClusterId, group: Option<&GroupS
     if group.is_some_and(|group| group.bootstrapped) {
         return lost(facts, cluster);
     }
+    let first = group.and_then(|group| group.first_member);
+    if !facts.cluster.is_first_group() {
+        match facts.observed.topology.has(facts.cluster.group) {
+            None => return Verdict::Wait(groups::waiting()),
+            // The status may have been lost, but group 0 remembers that this group had data.
+            Some(true) => return lost(facts, cluster),
+            Some(false) if first.is_none() => return first_time(facts),
+            Some(false) => {}
+        }
+    }
     let Some(report) = facts.observed.report(0) else {
         return waiting(facts, "to bootstrap the group");
     };
-    let first = group.and_then(|group| group.first_member);
     match (report.identity.lifecycle, report.identity.member) {
         (Lifecycle::Uninitialized, Some(member)) if first == Some(member) => {
             Verdict::Do(Step::Bootstrap {

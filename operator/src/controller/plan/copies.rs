@@ -5,7 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap};
 
 use flower_api::report::{CopiedData, Lifecycle, Report};
 
-use super::{Facts, Hold, Step, Verdict, rollout};
+use super::{Facts, Hold, Step, Verdict, groups, rollout};
 use crate::{
     conditions::Reason,
     controller::{observe::observed::Observed, validate::ValidatedCluster},
@@ -62,6 +62,10 @@ facts.pod(*ordinal))));
             cluster.path(),
             cluster.namespace
         ));
+    }
+    // Until group 0 is forked, the status may hold the source's cluster id.
+    if !cluster.is_first_group() && observed.topology.registered.is_none() {
+        return Verdict::Block(groups::waiting());
     }
     match saved(cluster, observed) {
         Some(saved) => resume(facts, saved),

@@ -170,7 +170,7 @@ impl fmt::Display for Step {
         match self {
             Self::None => f.write_str("nothing to do"),
             Self::SaveIdentity { first } => {
-                write!(f, "save a new cluster id with first member {first}")
+                write!(f, "save the cluster id with first member {first}")
             }
             Self::SaveFork { member, .. } => {
                 write!(f, "save a new cluster id for a fork of member {member}")

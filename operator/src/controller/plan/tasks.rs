@@ -1,9 +1,9 @@
 //! Maintenance that interrupts no member. Tasks run alongside the plan's step, so a hold does not
 //! delay them and their failure does not delay a repair. Each is safe to repeat. Pure.
 
-use flower_api::ids::MemberId;
+use flower_api::{ids::MemberId, partitions::GroupAddresses};
 
-use super::{Facts, Plan, Step, catch_up, compaction, expansion, resize, storage};
+use super::{Facts, Plan, Step, catch_up, compaction, expansion, groups, resize, storage};
 use crate::{controller::observe::raft_view::RaftView, names::Ordinal};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,6 +45,10 @@ pub(crate) enum Task {
     },
     /// Delete the StatefulSet but not its pods. The next pass creates it with a new claim template.
     RecreateStatefulSet,
+    /// Send the addresses of all groups to group 0.
+    SetGroups(Vec<GroupAddresses>),
+    /// Transfer leadership to a pod on a Kubernetes node with fewer leaders.
+    Spread(Ordinal),
 }
 
 /// The tasks of this pass.
@@ -60,6 +64,8 @@ pub(crate) fn due(facts: Facts<'_>, view: Option<&RaftView>, plan: &Plan) -> Vec
         tasks.extend(resize::tasks(facts));
     }
     if let Some(view) = view {
+        tasks.extend(groups::register(facts));
+        tasks.extend(facts.observed.topology.better_leader.map(Task::Spread));
         tasks.extend(catch_up::task(facts, view));
         if plan.step == Step::None {
             tasks.extend(compaction::task(facts, view));

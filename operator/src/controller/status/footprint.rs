@@ -18,6 +18,15 @@ pub fn compute(
     observed: &Observed,
     now: Timestamp,
 ) -> Option<FootprintStatus> {
+    of_groups(old, &[observed], now)
+}
+
+/// Like [`compute`], for several groups.
+pub(super) fn of_groups(
+    old: Option<&FootprintStatus>,
+    observed: &[&Observed],
+    now: Timestamp,
+) -> Option<FootprintStatus> {
     let age = |one: &FootprintStatus| now.as_second() - one.at.0.as_second();
     if old.is_some_and(|old| age(old) < INTERVAL_SECONDS) {
         return old.cloned();
@@ -40,11 +49,12 @@ pub fn compute(
 
 fn measure(
     old: Option<&FootprintStatus>,
-    observed: &Observed,
+    observed: &[&Observed],
     now: Timestamp,
 ) -> Option<FootprintStatus> {
     let all: Vec<_> = observed
-        .reports()
+        .iter()
+        .flat_map(|group| group.reports())
         .map(|(_, report)| &report.footprint)
         .collect();
     // The replica that stores most: others may still be catching up.
@@ -67,9 +77,10 @@ fn measure(
         let before = old.and_then(|old| old.resident_bytes);
         keep(bytes, before, NOISE_BYTES)
     });
-    let stored_bytes = keep(fullest.stored_bytes, old.map(|old| old.stored_bytes), 0);
+    let stored = observed.iter().map(|group| group.stored_bytes()).sum();
+    let stored_bytes = keep(stored, old.map(|old| old.stored_bytes), 0);
     // The same noise, in percent of what is stored.
-    let noise = NOISE_BYTES.saturating_mul(100) / stored_bytes.max(1);
+    let noise = NOISE_BYTES.saturating_mul(100 * observed.len() as i64) / stored_bytes.max(1);
     let file_percent = percent(fullest.state_file_bytes + fullest.log_file_bytes)
         .map(|now| about(old.and_then(|old| old.file_percent_of_stored), now, noise));
     let resident_percent = fullest.resident_bytes.and_then(percent).map(|now| {

@@ -19,9 +19,12 @@ const PERCENT_STEP: u64 = 5;
 pub(crate) fn update(
     old: &FlowerClusterStatus,
     status: &mut FlowerClusterStatus,
-    inputs: &Inputs<'_>,
+    groups: &[Inputs<'_>],
 ) {
-    status.snapshot = snapshot(old.snapshot.as_ref(), inputs);
+    let inputs = &groups[0];
+    status.snapshot = groups
+        .iter()
+        .find_map(|group| snapshot(old.snapshot.as_ref(), group));
     // The rest shares the footprint's timestamp, so that together they cause one write a minute.
     let now = inputs.now.as_second();
     if old
@@ -32,9 +35,9 @@ pub(crate) fn update(
         return;
     }
     let all = || {
-        inputs
-            .observed
-            .reports()
+        groups
+            .iter()
+            .flat_map(|group| group.observed.reports())
             .filter_map(|(_, report)| report.capacity.as_ref())
     };
     // An idle cluster keeps its last recommendation.

@@ -1,5 +1,6 @@
 //! What can be said of a cluster whose spec is refused: the one that runs, as it was made. Pure.
 
+use flower_api::partitions::MAX_GROUPS;
 use k8s_openapi::api::apps::v1::StatefulSet;
 
 use crate::{
@@ -19,7 +20,12 @@ use crate::{
 pub fn readable(object: &FlowerCluster) -> Option<ValidatedCluster> {
     let spec = &object.spec;
     let mut found = object.clone();
+    let existing = object
+        .status
+        .as_ref()
+        .map_or(0, |status| status.groups.len());
     found.spec = FlowerClusterSpec {
+        groups: spec.groups.max(existing as u32).clamp(1, MAX_GROUPS),
         app: spec
             .app
             .clone()

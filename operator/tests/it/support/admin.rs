@@ -8,6 +8,7 @@ use flower_api::{
     admin::{AdminError, Done, Fence, code},
     capacity::{Capacity, SNAPSHOT_BANDWIDTH_BYTES},
     ids::{ClusterId, GroupId, MemberId, Revision},
+    partitions::Partitioning,
     report::{
         ConfigVersion, Configuration, CopiedData, DeploymentInfo, Disk, FollowerLag, Footprint,
         Identity, ImageProgress, Lifecycle, Positions, Report, Role, StoredOwner,
@@ -91,6 +92,12 @@ pub struct Group {
     pub importing: bool,
     /// False for nodes that predate the capacity report and its calls.
     pub reports_capacity: bool,
+    /// The nodes predate groups, backups and TLS.
+    pub released: bool,
+    /// Registered groups and partition counts.
+    pub partitioning: Partitioning,
+    /// Groups 1 and up, at the addresses `10.0.GROUP.ORDINAL`.
+    pub(super) others: Vec<super::fake::Fake>,
     next_member: u64,
     /// uid and generation of the FlowerCluster that acted last.
     pub(super) owner: Option<(String, i64)>,
@@ -272,6 +279,9 @@ impl Group {
             images_received: node.images,
             replayed_entries: 0,
             full_repairs: 0,
+            partitioning: (!self.released).then(|| self.partitioning.clone()),
+            backup: None,
+            tls: None,
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
             state_checksum: format!("{:x}", node.log),
             footprint: node.footprint.clone(),
@@ -381,9 +391,10 @@ fn identity(node: &Node, address: &str, member: bool) -> Identity {
         (Some(_), _) if node.configuration.is_some() => Lifecycle::Removed,
         (Some(_), _) => Lifecycle::Joining,
     };
+    let (group, ordinal) = locate(address);
     Identity {
         cluster: node.cluster.clone(),
-        group: GroupId(0),
+        group: GroupId(group),
         member: (!node.broken || node.copy.is_some()).then_some(node.member),
         lifecycle,
         copy: node.copy.clone(),
@@ -391,8 +402,17 @@ fn identity(node: &Node, address: &str, member: bool) -> Identity {
             .broken
             .then(|| "a page has a wrong checksum".to_owned()),
         version: "0.1.0".to_owned(),
-        name: format!("orders-g0-{}", address.trim_start_matches("10.0.0.")),
+        name: format!("orders-g{group}-{ordinal}"),
     }
+}
+
+/// The group and ordinal in a pod's address.
+pub(super) fn locate(address: &str) -> (u32, u32) {
+    let [.., group, ordinal] = address
+        .parse::<std::net::Ipv4Addr>()
+        .expect("an address")
+        .octets();
+    (group.into(), ordinal.into())
 }
 
 fn footprint() -> Footprint {

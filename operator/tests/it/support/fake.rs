@@ -10,16 +10,17 @@ use flower_api::{
         OfMember, code,
     },
     capacity::{Compact, Tune},
+    partitions::SetGroups,
     report::{ConfigVersion, Configuration, Identity, Report},
     wire::{self, Problem},
 };
 use flower_operator::context::Connect;
 use parking_lot::Mutex;
 
-use super::admin::{Group, hash, refuse};
+use super::admin::{Group, hash, locate, refuse};
 
 /// The fake, shared by clients and test.
-#[derive(Clone, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Fake(pub Arc<Mutex<Group>>);
 
 impl Connect for Fake {
@@ -29,13 +30,21 @@ impl Connect for Fake {
 }
 
 impl Fake {
+    fn group_at(&self, at: &Endpoint) -> Self {
+        match locate(&address(at)).0 {
+            0 => self.clone(),
+            group => self.0.lock().others[group as usize - 1].clone(),
+        }
+    }
+
     fn change(
         &self,
         at: &Endpoint,
         what: String,
         run: impl FnOnce(&mut Group, &str) -> Result<Done, AdminError>,
     ) -> Result<Done, AdminError> {
-        let mut group = self.0.lock();
+        let fake = self.group_at(at);
+        let mut group = fake.0.lock();
         let address = address(at);
         let reachable = group.at(&address).is_some_and(|node| node.reachable);
         if !reachable {
@@ -72,7 +81,8 @@ impl AdminApi for Fake {
         if self.0.lock().locked.contains(&address(at)) {
             return Err(refuse(wire::code::UNAUTHENTICATED, "no such token"));
         }
-        self.0
+        self.group_at(at)
+            .0
             .lock()
             .report(&address(at))
             .ok_or_else(|| unreachable(at))
@@ -112,8 +122,8 @@ impl AdminApi for Fake {
             let node = group.nodes.get_mut(at).expect("reachable");
             assert!(node.member == call.member && node.copy.take().is_some());
             assert_ne!(node.cluster.as_ref(), Some(&call.cluster));
-            let ordinal = at.trim_start_matches("10.0.0.");
-            let own = format!("orders-g0-{ordinal}.orders-g0-peers.shop.svc:7701");
+            let (number, ordinal) = locate(at);
+            let own = format!("orders-g{number}-{ordinal}.orders-g{number}-peers.shop.svc:7701");
             node.cluster = Some(call.cluster.clone());
             node.configuration = Some(Configuration {
                 version,
@@ -223,6 +233,16 @@ impl AdminApi for Fake {
             group.replicate();
             Ok(Done {
                 configuration: Some(configuration.version),
+            })
+        })
+    }
+    async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {
+        self.change(at, format!("groups {}", call.groups.len()), |group, at| {
+            assert!(!group.released && call.groups.len() >= group.partitioning.groups.len());
+            group.fenced(at, &call.fence)?;
+            group.partitioning.groups.clone_from(&call.groups);
+            Ok(Done {
+                configuration: None,
             })
         })
     }

@@ -39,6 +39,10 @@ pub struct World {
     pub unschedulable: Vec<u32>,
     /// Resizes of pods and volumes stay pending.
     pub resizes_stall: bool,
+    /// The group whose pods and nodes this world runs.
+    number: u32,
+    /// Groups 1 and up, on the same API server.
+    pub others: Vec<World>,
 }
 
 impl World {
@@ -58,7 +62,23 @@ impl World {
             mounts: BTreeMap::new(),
             unschedulable: Vec::new(),
             resizes_stall: false,
+            number: 0,
+            others: Vec::new(),
         }
+    }
+
+    /// Raises `spec.groups` by one.
+    pub fn add_group(&mut self) {
+        let number = self.others.len() as u32 + 1;
+        let other = Self {
+            api: self.api.clone(),
+            number,
+            resizes_stall: true,
+            ..Self::new(json!({}))
+        };
+        self.nodes.0.lock().others.push(other.nodes.clone());
+        self.others.push(other);
+        self.edit(|spec| spec["groups"] = json!(number + 1));
     }
 
     /// The operator's process ends and another begins.
@@ -167,6 +187,7 @@ impl World {
 
     /// The rest of the world makes one step: pods follow the StatefulSet, nodes elect.
     pub fn turn(&mut self) {
+        self.others.iter_mut().for_each(Self::turn);
         self.pods();
         let mut group = self.nodes.0.lock();
         group.tick();
@@ -179,8 +200,15 @@ impl World {
         }
     }
 
+    fn address(&self, ordinal: u32) -> String {
+        format!("10.0.{}.{ordinal}", self.number)
+    }
+
     fn pods(&mut self) {
-        let set = self.api.get(SET);
+        let number = self.number;
+        let set = self.api.get(&format!(
+            "apps/v1/namespaces/shop/statefulsets/orders-g{number}"
+        ));
         let replicas = set
             .as_ref()
             .and_then(|set| set["spec"]["replicas"].as_u64())
@@ -190,7 +218,8 @@ impl World {
             .objects
             .keys()
             .filter_map(|key| {
-                let ordinal = key.strip_prefix("v1/namespaces/shop/pods/orders-g0-")?;
+                let ordinal =
+                    key.strip_prefix(&format!("v1/namespaces/shop/pods/orders-g{number}-"))?;
                 Some((ordinal.parse().ok()?, key.clone()))
             })
             .collect();
@@ -226,8 +255,10 @@ impl World {
     }
 
     fn pod(&mut self, set: &Value, ordinal: u32) {
-        let pod = format!("v1/namespaces/shop/pods/orders-g0-{ordinal}");
-        let claim = format!("v1/namespaces/shop/persistentvolumeclaims/data-orders-g0-{ordinal}");
+        let number = self.number;
+        let pod = format!("v1/namespaces/shop/pods/orders-g{number}-{ordinal}");
+        let claim =
+            format!("v1/namespaces/shop/persistentvolumeclaims/data-orders-g{number}-{ordinal}");
         if self.api.get(&pod).is_some() {
             return;
         }
@@ -241,24 +272,24 @@ impl World {
                 &claim,
                 json!({
                     "apiVersion": "v1", "kind": "PersistentVolumeClaim",
-                    "metadata": { "name": format!("data-orders-g0-{ordinal}"), "namespace": "shop", "labels": labels },
+                    "metadata": { "name": format!("data-orders-g{number}-{ordinal}"), "namespace": "shop", "labels": labels },
                     "spec": spec,
                     "status": { "phase": "Bound" },
                 }),
             );
         }
         let mut metadata = set["spec"]["template"]["metadata"].clone();
-        metadata["name"] = json!(format!("orders-g0-{ordinal}"));
+        metadata["name"] = json!(format!("orders-g{number}-{ordinal}"));
         metadata["namespace"] = json!("shop");
         let uid = &set["metadata"]["uid"];
         metadata["ownerReferences"] = json!([{
-            "apiVersion": "apps/v1", "kind": "StatefulSet", "name": "orders-g0", "uid": uid, "controller": true,
+            "apiVersion": "apps/v1", "kind": "StatefulSet", "name": set["metadata"]["name"], "uid": uid, "controller": true,
         }]);
         let status = if self.unschedulable.contains(&ordinal) {
             json!({ "phase": "Pending" })
         } else {
             json!({
-                "phase": "Running", "podIP": address(ordinal),
+                "phase": "Running", "podIP": self.address(ordinal),
                 "containerStatuses": [{
                     "name": "flower", "ready": false, "restartCount": 0, "image": "", "imageID": "",
                     "state": { "running": {} },
@@ -273,17 +304,18 @@ impl World {
 
     /// Processes follow pods, and directories follow claims.
     fn processes(&mut self) {
+        let number = self.number;
         let running: BTreeMap<String, (String, String)> = self
             .ordinals()
             .into_iter()
             .filter_map(|ordinal| {
-                let pod = self
-                    .api
-                    .get(&format!("v1/namespaces/shop/pods/orders-g0-{ordinal}"))?;
+                let pod = self.api.get(&format!(
+                    "v1/namespaces/shop/pods/orders-g{number}-{ordinal}"
+                ))?;
                 let ip = pod["status"]["podIP"].as_str()?.to_owned();
                 let uid = pod["metadata"]["uid"].as_str()?.to_owned();
                 let claim = self.api.get(&format!(
-                    "v1/namespaces/shop/persistentvolumeclaims/data-orders-g0-{ordinal}"
+                    "v1/namespaces/shop/persistentvolumeclaims/data-orders-g{number}-{ordinal}"
                 ))?;
                 Some((ip, (uid, claim["metadata"]["uid"].as_str()?.to_owned())))
             })
@@ -322,14 +354,22 @@ impl World {
 
     /// What nodes know is on their volumes; pods are ready when their member is in.
     fn readiness(&mut self) {
+        let number = self.number;
         for ordinal in self.ordinals() {
-            let key = format!("v1/namespaces/shop/pods/orders-g0-{ordinal}");
-            let claim =
-                format!("v1/namespaces/shop/persistentvolumeclaims/data-orders-g0-{ordinal}");
+            let key = format!("v1/namespaces/shop/pods/orders-g{number}-{ordinal}");
+            let claim = format!(
+                "v1/namespaces/shop/persistentvolumeclaims/data-orders-g{number}-{ordinal}"
+            );
             let Some(mut pod) = self.api.get(&key) else {
                 continue;
             };
-            let node = self.nodes.0.lock().nodes.get(&address(ordinal)).cloned();
+            let node = self
+                .nodes
+                .0
+                .lock()
+                .nodes
+                .get(&self.address(ordinal))
+                .cloned();
             if let (Some(node), Some(claim)) = (&node, self.api.get(&claim)) {
                 let uid = claim["metadata"]["uid"]
                     .as_str()
@@ -352,13 +392,14 @@ impl World {
     }
 
     fn ordinals(&self) -> Vec<u32> {
+        let number = self.number;
         self.api
             .0
             .lock()
             .objects
             .keys()
             .filter_map(|key| {
-                key.strip_prefix("v1/namespaces/shop/pods/orders-g0-")?
+                key.strip_prefix(&format!("v1/namespaces/shop/pods/orders-g{number}-"))?
                     .parse()
                     .ok()
             })

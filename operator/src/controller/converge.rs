@@ -1,0 +1,153 @@
+//! Carries out one group's plan: applies its objects, runs its tasks and takes its step.
+
+use super::{
+    act::{self, Acted, Stage},
+    apply, build,
+    groups::Group,
+    maintain, metadata,
+    observe::{
+        observed::{AppView, Observed},
+        raft_view::RaftView,
+    },
+    plan::{self, Hold, Plan, Step},
+    validate::ValidatedCluster,
+};
+use crate::{conditions::Reason, context::Ctx, crd::FlowerCluster, error::Error};
+
+/// The result for one group. A failure is recorded here so that it stops no other group.
+pub(super) struct Outcome {
+    pub plan: Plan,
+    pub acted: Acted,
+    /// Returned after the status has been written, to retry with a backoff.
+    pub error: Option<Error>,
+}
+
+/// Converges one group. `object` is replaced if the step saved it.
+///
+/// # Errors
+/// A write conflict, which makes the whole pass stale.
+pub(super) async fn run(
+    ctx: &Ctx,
+    object: &mut FlowerCluster,
+    group: &mut Group,
+    mut plan: Plan,
+) -> Result<Outcome, Error> {
+    let (acted, error) = match attempt(ctx, object, group, &mut plan).await {
+        Ok(ended) => ended,
+        Err(error) if error.is_conflict() => return Err(error),
+        Err(error) => (
+            Acted::Held(Hold::new(Reason::ApplyFailed, error.to_string())),
+            Some(error),
+        ),
+    };
+    if let Acted::Saved(saved) = &acted {
+        object.clone_from(saved);
+    }
+    Ok(Outcome { plan, acted, error })
+}
+
+async fn attempt(
+    ctx: &Ctx,
+    object: &FlowerCluster,
+    group: &mut Group,
+    plan: &mut Plan,
+) -> Result<(Acted, Option<Error>), Error> {
+    let stage = Stage {
+        ctx,
+        object,
+        cluster: &group.cluster,
+        observed: &group.observed,
+        view: group.view.as_ref(),
+    };
+    let Written { unapplied, unkept } =
+        write_objects(ctx, stage.cluster, stage.observed, stage.view, plan).await?;
+    if let Some((error, hold)) = unapplied {
+        // The step may depend on the object that was rejected.
+        plan.step = Step::None;
+        return Ok((Acted::Held(hold), Some(error)));
+    }
+    maintain::run(&stage, &group.template_hash, plan).await;
+    let acted = ctx.metrics.step(&plan.step, act::act(&stage, plan)).await?;
+    if let (Acted::BundleRefused(why), AppView::Bundle { refused, .. }) =
+        (&acted, &mut group.observed.app)
+    {
+        // Plan again, so that the status shows the work that remains.
+        *refused = Some(why.clone());
+        *plan = plan::plan(group.facts());
+    }
+    plan.also(unkept);
+    Ok((acted, None))
+}
+
+/// What the API server did not take. It is to be told, and the rest of the cluster looked after.
+#[derive(Default)]
+struct Written {
+    /// An object, and why: no step rests on what is not there.
+    unapplied: Option<(Error, Hold)>,
+    /// Why a label or an owner is not as it should be. Steps are made all the same: that of a pod
+    /// may change with the pod only.
+    unkept: Option<Hold>,
+}
+
+/// What the API server has against a write, as a hold.
+pub(super) fn objection<T>(done: Result<T, Error>) -> Result<Option<Hold>, Error> {
+    let Err(error) = done else { return Ok(None) };
+    match error.objection() {
+        Some(why) => Ok(Some(Hold::new(Reason::ApplyFailed, why))),
+        None => Err(error),
+    }
+}
+
+/// The objects to apply. A live StatefulSet keeps its immutable claim template until it is recreated.
+fn manifests(cluster: &ValidatedCluster, observed: &Observed, plan: &Plan) -> Vec<build::Manifest> {
+    let mut cluster = cluster.clone();
+    if let Some((size, class)) = observed.claim_template() {
+        if size.bytes() != cluster.storage_size.bytes() {
+            cluster.storage_size = size;
+        }
+        cluster.storage_class = class;
+    }
+    let mut all = build::build(&cluster, plan.statefulset_replicas, observed.pod_monitors);
+    all.retain(|one| one.kind != build::Kind::StatefulSet || !observed.statefulset_terminating());
+    all
+}
+
+/// Writes what differs, when the plan allows it.
+async fn write_objects(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    view: Option<&RaftView>,
+    plan: &Plan,
+) -> Result<Written, Error> {
+    let mut written = Written::default();
+    if !plan.apply {
+        written.unkept = objection(apply::release_claims(ctx, cluster, observed).await)?;
+        return Ok(written);
+    }
+    // First what clients depend on: it must not wait for an object that is refused.
+    if let Some(view) = view {
+        written.unkept = objection(apply::roles(ctx, cluster, observed, view).await)?;
+    }
+    let manifests = manifests(cluster, observed, plan);
+    let applied = apply::apply(ctx, cluster, observed, &manifests).await;
+    // Whatever became of the objects: whether the data goes with the cluster does not hang on them.
+    let owned = apply::claim_owners(ctx, cluster, observed).await;
+    if let Err(error) = applied {
+        let refused = |why| Hold::new(Reason::ApplyRefused, why);
+        let failed = |why| Hold::new(Reason::ApplyFailed, why);
+        let hold = error.refusal().map(refused);
+        return match hold.or_else(|| error.objection().map(failed)) {
+            Some(hold) => {
+                written.unapplied = Some((error, hold));
+                Ok(written)
+            }
+            None => Err(error),
+        };
+    }
+    let owned = objection(owned)?;
+    let pruned = objection(apply::prune(ctx, cluster, observed, &manifests).await)?;
+    let labelled = objection(metadata::sync(ctx, cluster, observed).await)?;
+    written.unkept = written.unkept.or(owned).or(pruned).or(labelled);
+    Ok(written)
+}

@@ -1,0 +1,125 @@
+//! The groups of one cluster within a pass. Each is observed and planned separately; this module
+//! supplies the facts that span them.
+
+use flower_api::report::{Lifecycle, Report};
+use futures::{StreamExt, TryStreamExt, stream};
+
+use super::{
+    build::statefulset,
+    observe::{
+        self,
+        observed::{Observed, Topology},
+        raft_view::RaftView,
+    },
+    plan::{self, Facts, Plan, Requeue, spread},
+    validate::ValidatedCluster,
+};
+use crate::{context::Ctx, crd::FlowerClusterStatus, error::Error};
+
+/// Groups that are observed at the same time.
+const CONCURRENCY: usize = 8;
+
+/// One group's spec and live state.
+pub(super) struct Group {
+    pub cluster: ValidatedCluster,
+    pub observed: Observed,
+    pub view: Option<RaftView>,
+    /// Set by [`plan_all`], once the pod template is final.
+    pub template_hash: String,
+}
+
+impl Group {
+    pub fn facts(&self) -> Facts<'_> {
+        Facts {
+            cluster: &self.cluster,
+            observed: &self.observed,
+            template_hash: &self.template_hash,
+        }
+    }
+}
+
+/// Observes all groups. The result is indexed by group number and never empty.
+pub(super) async fn observe(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    status: &FlowerClusterStatus,
+) -> Result<Vec<Group>, Error> {
+    let one = |cluster: ValidatedCluster| async move {
+        let observed = observe::observe(ctx, &cluster, status.clone()).await?;
+        let view = RaftView::of(&cluster.name, cluster.group, &observed).ok();
+        Ok::<_, Error>(Group {
+            cluster,
+            observed,
+            view,
+            template_hash: String::new(),
+        })
+    };
+    let each: Vec<_> = cluster.each_group().map(one).collect();
+    let mut groups: Vec<Group> = stream::iter(each)
+        .buffered(CONCURRENCY)
+        .try_collect()
+        .await?;
+    let topology = topology(&groups);
+    for group in &mut groups {
+        group.observed.topology = topology.clone();
+    }
+    Ok(groups)
+}
+
+fn topology(groups: &[Group]) -> Topology {
+    let Group {
+        cluster,
+        observed,
+        view,
+        ..
+    } = &groups[0];
+    let leader = view
+        .as_ref()
+        .filter(|_| observed.status.cluster_id.is_some())
+        .and_then(|view| observed.report(view.leader_ordinal));
+    let is_formed = |group: &&Group| group.view.as_ref().is_some_and(|view| view.formed);
+    let formed = groups.iter().take_while(is_formed).count() as u32;
+    // Copied data already has partitions in every group, so none may be left out.
+    let copied = cluster.fork_requested;
+    Topology {
+        registered: leader.map(|report| report.partitioning.clone().unwrap_or_default().groups),
+        formed: if copied && formed < cluster.groups {
+            0
+        } else {
+            formed
+        },
+        unsupported: support(groups, |report| report.partitioning.is_some()) == Some(false),
+        better_leader: None,
+    }
+}
+
+/// Whether all responding members have a feature; `None` if none responds.
+pub(super) fn support(groups: &[Group], has: impl Fn(&Report) -> bool) -> Option<bool> {
+    groups
+        .iter()
+        .flat_map(|group| group.observed.reports())
+        .filter(|(_, report)| report.identity.lifecycle == Lifecycle::Member)
+        .map(|(_, report)| has(report))
+        .min()
+}
+
+/// Plans every group. Leaders are spread only when there is nothing else to do.
+pub(super) fn plan_all(groups: &mut [Group]) -> Vec<Plan> {
+    for group in groups.iter_mut() {
+        group.template_hash = statefulset::template_hash(&group.cluster);
+    }
+    let plans: Vec<Plan> = groups
+        .iter()
+        .map(|group| plan::plan(group.facts()))
+        .collect();
+    if plans.iter().all(|plan| plan.requeue == Requeue::Later) {
+        let led: Vec<_> = groups
+            .iter()
+            .filter_map(|group| Some((group.facts(), group.view.as_ref()?)))
+            .collect();
+        if let Some((group, ordinal)) = spread::next(&led) {
+            groups[group.0 as usize].observed.topology.better_leader = Some(ordinal);
+        }
+    }
+    plans
+}

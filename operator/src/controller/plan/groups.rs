@@ -1,0 +1,83 @@
+//! Dependencies between a further group and group 0: the cluster id and registration. Pure.
+
+use flower_api::{
+    ids::GroupId,
+    partitions::{GroupAddresses, NodeAddress},
+    ports,
+};
+
+use super::{Facts, Hold, Verdict, tasks::Task};
+use crate::{
+    conditions::Reason,
+    controller::{observe::raft_view::RaftView, validate::ValidatedCluster},
+};
+
+/// Postpones a new group while its pods would refuse to start.
+pub(super) fn unsupported(facts: Facts<'_>) -> Option<Hold> {
+    let observed = facts.observed;
+    let new = !facts.cluster.is_first_group()
+        && observed.statefulset.is_none()
+        && observed.claims.is_empty();
+    (new && observed.topology.unsupported).then(|| {
+        Hold::new(
+            Reason::UpgradeRequired,
+            "the running version does not support spec.groups; upgrade spec.image",
+        )
+    })
+}
+
+pub(super) fn waiting() -> Hold {
+    Hold::new(
+        Reason::WaitingForGroups,
+        "waiting for group 0 to have a leader",
+    )
+}
+
+/// Only group 0 may generate or adopt the cluster id.
+pub(super) fn identity(facts: Facts<'_>) -> Verdict {
+    if facts.cluster.is_first_group() || facts.observed.status.cluster_id.is_some() {
+        return Verdict::Pass;
+    }
+    Verdict::Block(waiting())
+}
+
+/// Explains why the pods of a formed group are not ready yet.
+pub(super) fn registration(facts: Facts<'_>, view: &RaftView) -> Verdict {
+    let registered = facts.observed.topology.has(facts.cluster.group);
+    if facts.cluster.is_first_group() || !view.formed || registered != Some(false) {
+        return Verdict::Pass;
+    }
+    Verdict::Wait(Hold::new(
+        Reason::WaitingForGroups,
+        "waiting to be registered with group 0",
+    ))
+}
+
+/// Registers formed groups and keeps their addresses current. A single group is never registered,
+/// because that would lock out the previous release.
+pub(super) fn register(facts: Facts<'_>) -> Option<Task> {
+    let topology = &facts.observed.topology;
+    let registered = topology.registered.as_ref()?;
+    let count = topology.formed.max(registered.len() as u32);
+    if !facts.cluster.is_first_group() || count < 2 {
+        return None;
+    }
+    let wanted: Vec<_> = (0..count)
+        .map(|group| addresses(facts.cluster, GroupId(group)))
+        .collect();
+    (wanted != *registered).then_some(Task::SetGroups(wanted))
+}
+
+fn addresses(cluster: &ValidatedCluster, group: GroupId) -> GroupAddresses {
+    let node = |ordinal| {
+        let host = cluster.name.host(&cluster.namespace, group, ordinal);
+        NodeAddress {
+            client: format!("{host}:{}", ports::CLIENT),
+            admin: format!("{host}:{}", ports::ADMIN),
+        }
+    };
+    GroupAddresses {
+        group,
+        nodes: (0..cluster.replicas).map(node).collect(),
+    }
+}

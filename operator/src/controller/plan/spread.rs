@@ -1,0 +1,60 @@
+//! Spreads the groups' leaders over Kubernetes nodes, one transfer at a time. Pure.
+//!
+//! A leader moves only to a node with at least two leaders fewer than its own. Every transfer
+//! therefore lowers the sum of the squared counts, so transfers cannot cycle.
+
+use std::collections::BTreeMap;
+
+use flower_api::ids::GroupId;
+
+use super::{Facts, replacement, space};
+use crate::{controller::observe::raft_view::RaftView, labels, names::Ordinal};
+
+/// How long a pod must have been ready, so that one that keeps crashing is not chosen.
+const STABLE_SECONDS: i64 = 30;
+
+/// The transfer that evens out the leaders most.
+pub(crate) fn next(groups: &[(Facts<'_>, &RaftView)]) -> Option<(GroupId, Ordinal)> {
+    let mut leaders = BTreeMap::<&str, i64>::new();
+    for &(facts, view) in groups {
+        *leaders
+            .entry(host(facts, view.leader_ordinal)?)
+            .or_default() += 1;
+    }
+    let count = |host| leaders.get(host).copied().unwrap_or(0);
+    let mut transfers = Vec::new();
+    for &(facts, view) in groups {
+        if facts.requested(view.leader_ordinal, labels::KEEP_LEADER) {
+            continue;
+        }
+        let here = count(host(facts, view.leader_ordinal)?);
+        for ordinal in facts.ordinals().filter(|to| can_lead(facts, view, *to)) {
+            transfers.push((
+                here - count(host(facts, ordinal)?),
+                facts.cluster.group,
+                ordinal,
+            ));
+        }
+    }
+    let (gain, group, ordinal) = transfers.into_iter().max()?;
+    (gain >= 2).then_some((group, ordinal))
+}
+
+fn host(facts: Facts<'_>, ordinal: Ordinal) -> Option<&str> {
+    facts.observed.pods.get(&ordinal)?.host.as_deref()
+}
+
+fn can_lead(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> bool {
+    let ready_since = || {
+        let status = facts.observed.pod_objects.get(&ordinal)?.status.as_ref()?;
+        let ready = status
+            .conditions
+            .as_ref()?
+            .iter()
+            .find(|one| one.type_ == "Ready")?;
+        Some(ready.last_transition_time.as_ref()?.0)
+    };
+    replacement::healthy(facts, view, ordinal)
+        && space::can_send(facts, ordinal)
+        && ready_since().is_none_or(|since| facts.seconds_since(since) >= STABLE_SECONDS)
+}

@@ -1,0 +1,133 @@
+//! Publishes the result of a pass: status, metrics and events.
+
+use super::{
+    converge::Outcome,
+    groups::Group,
+    status::{self, Inputs, outlook},
+};
+use crate::{
+    conditions::{Reason, Type},
+    context::Ctx,
+    crd::{FlowerCluster, FlowerClusterStatus},
+    error::Error,
+};
+
+/// Computes the status, updates the metrics, and publishes warnings about new risks.
+pub(super) async fn summarize(
+    ctx: &Ctx,
+    object: &FlowerCluster,
+    groups: &[Group],
+    outcomes: &[Outcome],
+) -> FlowerClusterStatus {
+    let now = (ctx.now)();
+    let all: Vec<Inputs<'_>> = groups
+        .iter()
+        .zip(outcomes)
+        .map(|(group, outcome)| Inputs {
+            cluster: &group.cluster,
+            observed: &group.observed,
+            view: group.view.as_ref(),
+            plan: &outcome.plan,
+            acted: &outcome.acted,
+            now,
+        })
+        .collect();
+    let old = &object.status.clone().unwrap_or_default();
+    let status = status::compute_all(old, &all);
+    ctx.metrics.groups(all[0].cluster, &all);
+    ctx.metrics.oom_kills(all[0].cluster, status.oom_kills);
+    let killed: Vec<String> = all.iter().flat_map(status::new_oom_kills).collect();
+    for pod in killed {
+        let message = format!("pod {pod} was OOM-killed; raise spec.resources.limits.memory");
+        ctx.events
+            .warning(object, Reason::OOMKilled, &message)
+            .await;
+    }
+    if let Some((reason, message)) = outlook::snapshot_event(old, &status) {
+        ctx.events.normal(object, reason, &message).await;
+    }
+    for reason in [Reason::StorageFull, Reason::VotersColocated] {
+        if !old.conditions.iter().any(|one| one.reason == reason.name())
+            && let Some(new) = status
+                .conditions
+                .iter()
+                .find(|one| one.reason == reason.name())
+        {
+            ctx.events.warning(object, reason, &new.message).await;
+        }
+    }
+    status
+}
+
+/// Events when the reason to wait, or what keeps the application, is another than before.
+pub(super) async fn tell(
+    ctx: &Ctx,
+    object: &FlowerCluster,
+    old: &FlowerClusterStatus,
+    new: &FlowerClusterStatus,
+) {
+    let plan = |status: &FlowerClusterStatus| status.plan.clone().unwrap_or_default();
+    let (before, after) = (plan(old), plan(new));
+    if before.hold != after.hold
+        && let Some(reason) = after.hold.as_deref().and_then(Reason::parse)
+    {
+        let message = after.message.unwrap_or_default();
+        if reason.is_expected() {
+            ctx.events.normal(object, reason, &message).await;
+        } else {
+            ctx.events.warning(object, reason, &message).await;
+        }
+    }
+    if let Some(now) = Trouble::of(new)
+        && Trouble::of(old).is_none_or(|before| !now.is_told_by(&before))
+    {
+        ctx.events.warning(object, now.reason, now.message).await;
+    }
+}
+
+/// What keeps the application from being deployed.
+struct Trouble<'a> {
+    reason: Reason,
+    message: &'a str,
+    bundle: Option<&'a str>,
+}
+
+impl<'a> Trouble<'a> {
+    fn of(status: &'a FlowerClusterStatus) -> Option<Self> {
+        let app = Type::AppDeployed.as_str();
+        let conditions = &status.conditions;
+        let found = conditions.iter().find(|one| one.type_ == app)?;
+        let reason = Reason::parse(&found.reason)?;
+        let expected = [Reason::Deployed, Reason::Deploying, Reason::Building];
+        (!expected.contains(&reason)).then(|| Self {
+            reason,
+            message: &found.message,
+            bundle: status
+                .app
+                .as_ref()
+                .and_then(|app| app.wanted_hash.as_deref()),
+        })
+    }
+    /// Whether an event about `before` has said it all. A refused bundle is tried again and
+    /// again, and the numbers in the answer, such as the rows of a table, change by themselves.
+    fn is_told_by(&self, before: &Self) -> bool {
+        let words = |text: &'a str| text.chars().filter(|one| !one.is_ascii_digit());
+        self.reason == before.reason
+            && self.bundle == before.bundle
+            && words(self.message).eq(words(before.message))
+    }
+}
+
+/// Writes the status when it differs from what was read.
+pub(super) async fn save(
+    ctx: &Ctx,
+    mut object: FlowerCluster,
+    status: FlowerClusterStatus,
+) -> Result<(), Error> {
+    if object.status.as_ref() == Some(&status) {
+        return Ok(());
+    }
+    object.status = Some(status);
+    status::write(ctx, &object).await?;
+    Ok(())
+}

@@ -1,0 +1,237 @@
+//! Clusters of several groups, over whole passes.
+
+use flower_api::report::{CopiedData, LogEnd};
+use flower_operator::controller::pass;
+use serde_json::{Value, json};
+
+use super::support::world::{SET, World, pod};
+
+const SECOND_SET: &str = "apps/v1/namespaces/shop/statefulsets/orders-g1";
+
+async fn with_groups(count: u32, spec: Value) -> World {
+    let mut world = World::new(spec);
+    world.bundle("first");
+    (1..count).for_each(|_| world.add_group());
+    world.settle().await;
+    world
+}
+
+#[tokio::test]
+async fn growing_restarts_nothing_and_keeps_the_cluster_available() {
+    for replicas in [1, 3] {
+        let mut world = World::formed(json!({ "replicas": replicas })).await;
+        let (id, set, pods) = (
+            world.status().cluster_id,
+            world.api.get(SET),
+            world.uids("pods"),
+        );
+        assert!(world.calls("groups").is_empty());
+        world.add_group();
+        for _ in 0..15 {
+            world.restart_operator();
+            world.run(1).await;
+            assert!(world.is("Available"), "{}", world.condition("Available"));
+        }
+        let status = world.status();
+        assert!(world.is("Ready"), "{status:#?}");
+        assert_eq!((&status.cluster_id, world.api.get(SET)), (&id, set));
+        assert!(world.uids("pods").starts_with(&pods));
+        assert_eq!(status.ready_replicas, 2 * replicas);
+        assert!(
+            status
+                .groups
+                .iter()
+                .all(|one| one.registered && one.bootstrapped)
+        );
+        assert_eq!(world.others[0].nodes.0.lock().nodes["10.0.1.0"].cluster, id);
+        assert_eq!(world.calls("groups"), ["groups 2"]);
+        assert_eq!(world.uids("poddisruptionbudgets").len(), 2);
+        for (name, group) in [
+            ("orders", None),
+            ("orders-leader", Some("0")),
+            ("orders-g1", Some("1")),
+        ] {
+            let service = world
+                .api
+                .get(&format!("v1/namespaces/shop/services/{name}"))
+                .expect(name);
+            assert_eq!(
+                service["spec"]["selector"]["flowerdb.dev/group"].as_str(),
+                group
+            );
+        }
+        world.api.take_log();
+        world.run(2).await;
+        assert!(world.api.take_log().iter().all(|seen| seen.method == "GET"));
+    }
+}
+
+#[tokio::test]
+async fn registered_addresses_follow_the_replicas() {
+    let mut world = with_groups(2, json!({ "replicas": 1 })).await;
+    world.edit(|spec| spec["replicas"] = json!(3));
+    world.settle().await;
+    let groups = world.nodes.0.lock().partitioning.groups.clone();
+    assert_eq!(
+        groups[1].nodes[2].admin,
+        "orders-g1-2.orders-g1-peers.shop.svc:7702"
+    );
+}
+
+#[tokio::test]
+async fn a_new_group_waits_for_an_upgrade() {
+    let mut world = World::formed(json!({})).await;
+    world.nodes.0.lock().released = true;
+    world.add_group();
+    world.run(3).await;
+    world.assert_holds("UpgradeRequired");
+    assert_eq!(world.api.get(SECOND_SET), None);
+    world.nodes.0.lock().released = false;
+    world.settle().await;
+    assert!(world.status().groups[1].registered);
+}
+
+#[tokio::test]
+async fn shrinking_is_refused_even_without_the_status() {
+    let mut world = with_groups(2, json!({})).await;
+    world.edit(|spec| spec["groups"] = json!(1));
+    for _ in 0..2 {
+        world.run(3).await;
+        assert!(
+            world
+                .condition("Accepted")
+                .starts_with("False GroupsInvalid")
+        );
+        assert_eq!(world.uids("pods").len(), 6);
+        world.edit_all(|object| object["status"] = Value::Null);
+    }
+}
+
+#[tokio::test]
+async fn a_registered_group_is_never_bootstrapped_again() {
+    let mut world = with_groups(2, json!({ "replicas": 1 })).await;
+    world.others[0].nodes.0.lock().start_fresh("10.0.1.0");
+    world.others[0].nodes.0.lock().leader = None;
+    world.edit_all(|object| object["status"] = Value::Null);
+    world.run(8).await;
+    world.assert_holds("MembersLost: group 1");
+    assert_eq!(world.others[0].calls("bootstrap").len(), 1);
+}
+
+#[tokio::test]
+async fn a_failing_group_does_not_stop_the_repair_of_another() {
+    let mut world = with_groups(2, json!({})).await;
+    for ordinal in 0..2 {
+        world.node(ordinal, |node| node.up = false);
+    }
+    world.delete("v1/namespaces/shop/services/orders-g0");
+    let new = world.others[0].nodes.0.lock().start_fresh("10.0.1.2");
+    for _ in 0..6 {
+        world.turn();
+        let failure = ("services/orders-g0".to_owned(), "PATCH".to_owned(), 500);
+        world.api.0.lock().failures.push_back(failure);
+        assert!(
+            pass::run(&world.ctx, &world.object().metadata)
+                .await
+                .is_err()
+        );
+    }
+    assert_eq!(world.others[0].calls(&format!("promote {new}")).len(), 1);
+    assert!(
+        world
+            .condition("Available")
+            .starts_with("False NoLeader: group 0")
+    );
+    let metrics = world.ctx.metrics.text();
+    for (group, margin) in [(0, -1), (1, 1)] {
+        let series = format!(
+            r#"margin{{flower_cluster="orders",flower_group="{group}",namespace="shop"}} {margin}"#
+        );
+        assert!(metrics.contains(&series), "{metrics}");
+    }
+}
+
+#[tokio::test]
+async fn a_fork_gives_all_groups_one_new_id() {
+    let mut world = with_groups(2, json!({ "replicas": 1 })).await;
+    let source = world.status().cluster_id;
+    let groups = [world.nodes.clone(), world.others[0].nodes.clone()];
+    for group in &groups {
+        let mut group = group.0.lock();
+        group.leader = None;
+        group.partitioning.groups.clear();
+        for node in group.nodes.values_mut() {
+            let last_log = LogEnd {
+                term: 1,
+                leader: node.member,
+                index: node.log,
+            };
+            node.copy = Some(CopiedData {
+                source_address: "elsewhere:7701".into(),
+                last_log,
+            });
+            (node.broken, node.configuration) = (true, None);
+        }
+    }
+    world.edit_all(|object| {
+        object["metadata"]["annotations"] = json!({ "flowerdb.dev/fork": "shop/orders" })
+    });
+    for _ in 0..15 {
+        world.run(1).await;
+        for group in &groups {
+            group
+                .0
+                .lock()
+                .nodes
+                .values_mut()
+                .for_each(|node| node.up = true);
+        }
+    }
+    let status = world.status();
+    assert!(
+        world.is("Ready") && status.groups[1].registered,
+        "{status:#?}"
+    );
+    assert_ne!(status.cluster_id, source);
+    assert_eq!(
+        groups[1].0.lock().nodes["10.0.1.0"].cluster,
+        status.cluster_id
+    );
+}
+
+#[tokio::test]
+async fn leaders_spread_over_nodes_and_then_stay() {
+    let mut world = with_groups(3, json!({})).await;
+    for (group, ordinal) in (0..9).map(|at| (at / 3, at % 3)) {
+        let key = pod(ordinal).replace("g0", &format!("g{group}"));
+        world.change(&key, |pod| {
+            pod["spec"]["nodeName"] = json!(format!("node-{ordinal}"));
+            pod["metadata"]["annotations"]["flowerdb.dev/keep-leader"] =
+                json!((group == 2).to_string());
+        });
+    }
+    world.run(10).await;
+    assert_eq!(
+        world.status().leaders.as_deref(),
+        Some("orders-g0-1,orders-g1-2,orders-g2-0")
+    );
+    assert_eq!(
+        world.calls("transfer").len() + world.others[0].calls("transfer").len(),
+        2
+    );
+}
+
+#[tokio::test]
+async fn a_deployment_reports_unfinished_and_failed_partitions() {
+    let app = json!({ "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } });
+    let world = with_groups(2, json!({ "app": app })).await;
+    assert!(world.is("AppDeployed") && world.others[0].calls("deploy").is_empty());
+    for (deploying, expected) in [(4, "False Building"), (0, "False PartitionsFailed")] {
+        world.others[0].nodes.0.lock().partitioning.deploying = deploying;
+        world.others[0].nodes.0.lock().partitioning.failed = 2;
+        world.pass().await;
+        assert!(world.condition("AppDeployed").starts_with(expected));
+    }
+    assert_eq!(world.status().groups[1].failed_partitions, 2);
+    assert!(world.published("PartitionsFailed"));
+}
