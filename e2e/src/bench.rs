@@ -11,13 +11,17 @@ use crate::programs;
 use crate::progress::step;
 use crate::run::{run, show};
 
-const NAMES: [&str; 7] = [
+const NAMES: [&str; 11] = [
     "table",
     "footprint",
     "density",
     "history",
     "allocator",
     "watches",
+    "garden",
+    "partitions",
+    "backup",
+    "tls",
     "budgets",
 ];
 
@@ -79,10 +83,10 @@ async fn prepare(options: &Options) -> Result<Command> {
     let flower = release.join("flower");
     let mut command = Command::new(release.join("flower-compare"));
     command.args(&options.name).arg("--flower").arg(&flower);
-    if options.wants("table") {
-        if !has_postgres() && on_path("apt-get") {
-            install("postgresql").await?;
-        }
+    if options.wants("table") && !has_postgres() && on_path("apt-get") {
+        install("postgresql").await?;
+    }
+    if options.wants("table") || options.wants("garden") {
         programs::build_if(|program| program == "etcd").await?;
         command.arg("--etcd").arg(programs::path("etcd")?);
     }

@@ -80,7 +80,18 @@ impl Load {
         let node = (leader + usize::from(self.follower)) % group.ports.len();
         let writes = self.operation == Operation::Write;
         let executor = if writes { leader } else { node };
-        let mut clients = group.connect(node, protocol, self.clients).await?;
+        let clients = group.connect(node, protocol, self.clients).await?;
+        self.measure_with(group, executor, clients, duration).await
+    }
+
+    /// Measures through connected clients, whose calls run on node `executor`.
+    pub async fn measure_with(
+        self,
+        group: &Group,
+        executor: usize,
+        mut clients: Vec<Client>,
+        duration: Duration,
+    ) -> Result<Values> {
         if self.operation == Operation::CachedRead {
             for key in 0..self.keys {
                 clients[0].call(&Call::new(self.operation, key)).await?;
@@ -112,7 +123,7 @@ impl Load {
                 usage::resident_mib(&group.processes[executor])?,
             ),
         ]);
-        if writes {
+        if self.operation == Operation::Write {
             values.extend(disk_values(&before, &after, calls));
         }
         values.extend(self.counted(

@@ -1,6 +1,7 @@
 //! Benchmarks of the Flower server beside other databases. Run them with `cargo e2e bench`.
 
 mod benchmarks;
+mod garden;
 mod host;
 mod http;
 mod load;
@@ -59,6 +60,10 @@ async fn run(options: &Options) -> Result<()> {
     if names.is_empty() {
         names.extend(Name::defaults());
     }
+    ensure!(
+        options.target.url.is_empty() || names == [Name::Garden],
+        "--url applies only to the garden benchmark"
+    );
     let mut results = Results::new();
     let mut failures = Vec::new();
     for (index, name) in names.iter().copied().enumerate() {
@@ -67,11 +72,16 @@ async fn run(options: &Options) -> Result<()> {
         let report = match benchmarks::run(name, options).await {
             Ok(report) => report,
             Err(error) => {
-                eprintln!("  failed: {error}");
+                eprintln!("  failed: {error:#}");
                 failures.push(format!("{}: {error:#}", spelling(&name)));
                 continue;
             }
         };
+        if let Some(garden) = &report.garden {
+            failures.extend(garden.errors());
+            let written = garden::report::write(&report, &options.target);
+            failures.extend(written.err().map(|error| format!("{error:#}")));
+        }
         eprintln!("  finished in {} s\n", start.elapsed().as_secs());
         if options.gate || name == Name::Budgets {
             failures.extend(report.failures());
@@ -90,7 +100,7 @@ async fn run(options: &Options) -> Result<()> {
     }
     if options.publish && !results.is_empty() {
         page::publish(page::DIRECTORY.as_ref(), results)?;
-        eprintln!("updated docs/benchmarks/performance.md");
+        eprintln!("updated docs/benchmarks");
     }
     ensure!(
         failures.is_empty(),

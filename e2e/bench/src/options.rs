@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 use clap::{Parser, ValueEnum, value_parser};
 
 use crate::benchmarks::{Name, density, table::Row};
+use crate::garden::settings::{Settings, Target};
 use crate::http::Protocol;
 use crate::systems::System;
 
@@ -25,16 +26,16 @@ pub struct Options {
     /// Format of the results; progress goes to standard error
     #[arg(long, default_value = "table")]
     pub output: Output,
-    /// Merge the results into docs/benchmarks/performance.json, and update the page and chart
+    /// Record the results in docs/benchmarks, and update its pages
     #[arg(long, conflicts_with_all = ["quick", "rows", "systems", "protocols"])]
     pub publish: bool,
-    /// Only regenerate the page and chart from performance.json
+    /// Only regenerate the pages in docs/benchmarks from the recorded results
     #[arg(long, exclusive = true)]
     pub render: bool,
     /// Rows of the table benchmark, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub rows: Vec<Row>,
-    /// Systems to compare in the table and density benchmarks
+    /// Systems to compare in the table, density and garden benchmarks
     #[arg(
         long,
         value_delimiter = ',',
@@ -77,6 +78,12 @@ pub struct Options {
     /// Run the echo server on this port
     #[arg(long, hide = true)]
     pub serve_echo: Option<u16>,
+    /// The workload of the garden benchmark.
+    #[command(flatten)]
+    pub garden: Settings,
+    /// Its cluster and files.
+    #[command(flatten)]
+    pub target: Target,
 }
 
 /// A format for results.
@@ -142,6 +149,15 @@ impl Options {
                 .iter()
                 .map(|(name, value)| format!("--env {name}={value}")),
         );
+        if name == Name::Garden {
+            words.extend(self.garden.changed_flags(self.quick));
+            if let Some(admin) = &self.target.admin_url {
+                words.push(format!(
+                    "--url {} --admin-url {admin}",
+                    self.target.url.join(",")
+                ));
+            }
+        }
         words.join(" ").trim_end_matches(" --").into()
     }
 }

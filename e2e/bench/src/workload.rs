@@ -27,6 +27,8 @@ pub enum Operation {
 pub struct Call {
     /// The operation.
     pub operation: Operation,
+    /// The key's number.
+    pub index: u32,
     /// The key.
     pub key: String,
     /// The value to write, or the key's initial value.
@@ -49,6 +51,7 @@ impl Call {
         value += digits;
         Self {
             operation,
+            index,
             key,
             value,
         }

@@ -1,18 +1,22 @@
 //! The benchmarks.
 
 mod allocator;
+mod backup;
 mod budgets;
 pub mod density;
 mod failover;
 mod footprint;
 mod history;
+mod partitions;
 pub mod table;
+mod tls;
 mod watches;
 
 use anyhow::Result;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
 
+use crate::garden;
 use crate::host::{process::Process, usage};
 use crate::options::Options;
 use crate::report::targets::{self, Check};
@@ -35,6 +39,14 @@ pub enum Name {
     Allocator,
     /// Delivery delay with 1,000 and 10,000 watches
     Watches,
+    /// An audited application with timers and queues on 16 tenants and 8 Raft groups
+    Garden,
+    /// Memory and call cost with 10,000 partitions
+    Partitions,
+    /// Archiving lag and cost; backup and restore under a 128 MiB limit
+    Backup,
+    /// Throughput with and without TLS
+    Tls,
     /// Check the counts in budgets.json; needs the count-allocations feature
     Budgets,
 }
@@ -55,6 +67,10 @@ impl Name {
             Self::Footprint => footprint::checks(all),
             Self::Density => density::checks(all),
             Self::History => history::checks(all),
+            Self::Garden => garden::checks(all),
+            Self::Partitions => partitions::checks(all),
+            Self::Backup => backup::checks(all),
+            Self::Tls => tls::checks(all),
             Self::Budgets => budgets::checks(all)?,
             Self::Allocator | Self::Watches => Vec::new(),
         })
@@ -64,6 +80,7 @@ impl Name {
 /// Runs one benchmark.
 pub async fn run(name: Name, options: &Options) -> Result<Report> {
     let mut samples = Samples::default();
+    let mut garden = None;
     match name {
         Name::Table => table::run(options, &mut samples).await?,
         Name::Footprint => footprint::run(options, &mut samples).await?,
@@ -71,6 +88,10 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::History => history::run(options, &mut samples).await?,
         Name::Allocator => allocator::run(options, &mut samples).await?,
         Name::Watches => watches::run(options, &mut samples).await?,
+        Name::Garden => garden = Some(garden::run(options, &mut samples).await?),
+        Name::Partitions => partitions::run(options, &mut samples).await?,
+        Name::Backup => backup::run(options, &mut samples).await?,
+        Name::Tls => tls::run(options, &mut samples).await?,
         Name::Budgets => budgets::run(options, &mut samples).await?,
     }
     let measurements = samples.summarize();
@@ -81,7 +102,8 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         System::Etcd,
         System::Redis,
     ] {
-        if measurements.iter().any(|measured| measured.is_of(system)) {
+        let local = options.target.url.is_empty();
+        if local && measurements.iter().any(|measured| measured.is_of(system)) {
             versions.push(system.version(options)?);
         }
     }
@@ -92,6 +114,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         versions,
         checks: name.checks(&measurements)?,
         measurements,
+        garden,
     })
 }
 

@@ -53,6 +53,11 @@ pub async fn retry<T>(goal: &str, mut attempt: impl AsyncFnMut() -> Result<T>) -
     }
 }
 
+/// The number of cores that this process may use.
+pub fn cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
 /// The processor, memory and kernel of this machine.
 pub fn describe() -> String {
     let processors = usage::read("/proc/cpuinfo");
@@ -63,7 +68,7 @@ pub fn describe() -> String {
     let kernel = usage::read("/proc/sys/kernel/osrelease");
     format!(
         "{} cores ({}), {:.0} GiB of memory, Linux {}",
-        std::thread::available_parallelism().map_or(1, usize::from),
+        cores(),
         model.unwrap_or(std::env::consts::ARCH),
         usage::field(&usage::read("/proc/meminfo"), "MemTotal:").unwrap_or(0.0) / MIB,
         kernel.trim().split('-').next().unwrap_or_default(),

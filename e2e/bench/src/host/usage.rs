@@ -60,7 +60,7 @@ fn with_children(processes: &[Process]) -> Vec<u32> {
 
 /// CPU seconds of a process and its exited children. Ticks are too coarse for the process itself:
 /// one of 256 PostgreSQL backends uses about one tick in a run.
-fn cpu_seconds(pid: u32) -> Option<f64> {
+pub fn cpu_seconds(pid: u32) -> Option<f64> {
     let mut clock = 0;
     let mut time = libc::timespec {
         tv_sec: 0,
@@ -92,6 +92,19 @@ fn device_bytes(directory: &Path) -> Option<f64> {
     let device = directory.metadata().ok()?.dev();
     let (major, minor) = (libc::major(device), libc::minor(device));
     Some(column(&read(format!("/sys/dev/block/{major}:{minor}/stat")), 6)? * 512.0)
+}
+
+/// The disk space of the files under `path`, in MiB.
+pub fn directory_mib(path: &Path) -> f64 {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries
+            .flatten()
+            .map(|entry| directory_mib(&entry.path()))
+            .sum(),
+        Err(_) => path
+            .metadata()
+            .map_or(0.0, |file| file.blocks() as f64 * 512.0 / super::MIB),
+    }
 }
 
 /// Cumulative resource counters.

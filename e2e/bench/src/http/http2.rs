@@ -1,9 +1,10 @@
-//! HTTP/2 without TLS, for Flower and for gRPC.
+//! HTTP/2, for Flower and for gRPC.
 
 use anyhow::{Result, bail};
 use bytes::Bytes;
 use h2::RecvStream;
-use http::{HeaderMap, Request, Response, StatusCode};
+use http::{HeaderMap, Request, Response, StatusCode, response::Parts};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::{Route, socket};
 
@@ -14,9 +15,16 @@ pub struct Connection(h2::client::SendRequest<Bytes>);
 impl Connection {
     /// Connects to a loopback port.
     pub async fn open(port: u16) -> Result<Self> {
+        Self::over(socket::dial(port).await?).await
+    }
+
+    /// Starts HTTP/2 on an open stream.
+    pub async fn over(
+        stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
+    ) -> Result<Self> {
         let (sender, connection) = h2::client::Builder::new()
             .initial_connection_window_size(16 << 20)
-            .handshake(socket::dial(port).await?)
+            .handshake(stream)
             .await?;
         tokio::spawn(connection);
         Ok(Self(sender))
@@ -51,13 +59,24 @@ impl Connection {
         key: Option<&str>,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes)> {
+        let (head, body) = self.exchange(route, key, body).await?;
+        Ok((head.status, body))
+    }
+
+    /// Like [`Self::send`], but also returns the headers.
+    pub async fn exchange(
+        &mut self,
+        route: &Route,
+        key: Option<&str>,
+        body: Bytes,
+    ) -> Result<(Parts, Bytes)> {
         let (head, mut stream) = self.start(route, key, body).await?.into_parts();
         let mut body = chunk(&mut stream).await?.unwrap_or_default();
         while let Some(more) = chunk(&mut stream).await? {
             body = [body, more].concat().into();
         }
-        check_grpc(&stream.trailers().await?.unwrap_or(head.headers))?;
-        Ok((head.status, body))
+        check_grpc(stream.trailers().await?.as_ref().unwrap_or(&head.headers))?;
+        Ok((head, body))
     }
 }
 

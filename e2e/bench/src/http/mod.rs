@@ -1,5 +1,6 @@
 //! Minimal HTTP clients. The driver shares the CPU with the servers, so it avoids pools and timers.
 
+pub mod endpoint;
 mod http1;
 pub mod http2;
 pub mod metrics;
@@ -12,7 +13,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use socket::Socket;
 
 /// Clients that share one HTTP/2 connection, for Flower and etcd alike.
-const STREAMS_PER_CONNECTION: usize = 16;
+pub const STREAMS_PER_CONNECTION: usize = 16;
 
 /// An HTTP version.
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -35,12 +36,12 @@ pub struct Route {
 
 impl Route {
     /// A route on a loopback server.
-    pub fn new(method: Method, path: &str, fields: &[(&'static str, &'static str)]) -> Self {
+    pub fn new(method: Method, path: &str, fields: &[(&'static str, &str)]) -> Self {
         let mut head = format!("{method} {path} HTTP/1.1\r\nhost: 127.0.0.1\r\n");
         let mut headers = HeaderMap::new();
         for (name, value) in fields {
             head += &format!("{name}: {value}\r\n");
-            headers.insert(*name, HeaderValue::from_static(value));
+            headers.insert(*name, HeaderValue::from_str(value).expect("a valid header"));
         }
         let uri = format!("http://127.0.0.1{path}")
             .parse()

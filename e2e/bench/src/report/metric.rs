@@ -8,6 +8,8 @@ use serde::{Deserialize, Serialize};
 pub enum Metric {
     /// Successful calls per second.
     CallsPerSecond,
+    /// Successful calls per second of CPU time on all replicas.
+    CallsPerCoreSecond,
     /// Duration of an event.
     Seconds,
     /// Range of the rate or duration over the rounds, relative to the median.
@@ -16,6 +18,10 @@ pub enum Metric {
     P50Ms,
     /// 99th percentile of latency.
     P99Ms,
+    /// 99th percentile of mutation latency outside failovers.
+    MutationP99Ms,
+    /// 99th percentile of timer lateness outside failovers.
+    LatenessP99Ms,
     /// Median latency of the mutation that triggers a watch.
     AcknowledgedMs,
     /// Median time from a mutation's response to a watch update.
@@ -52,6 +58,12 @@ pub enum Metric {
     WakeupsPerSecond,
     /// Keys that the server reports.
     Keys,
+    /// Greatest age of a write that could not be restored yet.
+    UnarchivedSeconds,
+    /// Named partitions that the server reports.
+    Partitions,
+    /// Failed audit checks.
+    Violations,
     /// Processes killed for exceeding the memory limit.
     OomKills,
     /// Calls with an error or a wrong result.
@@ -63,10 +75,13 @@ impl Metric {
     pub fn label(self) -> &'static str {
         match self {
             Self::CallsPerSecond => "Calls/s",
+            Self::CallsPerCoreSecond => "Calls/core-s",
             Self::Seconds => "Seconds",
             Self::SpreadPercent => "Spread %",
             Self::P50Ms => "p50 ms",
             Self::P99Ms => "p99 ms",
+            Self::MutationP99Ms => "Mutation p99 ms",
+            Self::LatenessP99Ms => "Timer lateness p99 ms",
             Self::AcknowledgedMs => "Write p50 ms",
             Self::AfterAcknowledgedMs => "After write p50 ms",
             Self::ServerMicrosPerCall => "Server µs/call",
@@ -85,6 +100,9 @@ impl Metric {
             Self::CacheHitPercent => "Cache hits %",
             Self::WakeupsPerSecond => "Wake-ups/s",
             Self::Keys => "Keys",
+            Self::UnarchivedSeconds => "Unarchived s",
+            Self::Partitions => "Partitions",
+            Self::Violations => "Violations",
             Self::OomKills => "OOM kills",
             Self::Failed => "Failed",
         }

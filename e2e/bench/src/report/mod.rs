@@ -36,6 +36,9 @@ pub struct Report {
     pub measurements: Vec<Measurement>,
     /// The figures compared with their targets.
     pub checks: Vec<Check>,
+    /// The details of the garden benchmark.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub garden: Option<crate::garden::results::Garden>,
 }
 
 impl Report {
@@ -93,6 +96,13 @@ impl Measurement {
 pub fn find(all: &[Measurement], case: &str, system: System, metric: Metric) -> Option<f64> {
     all.iter()
         .find(|measured| measured.case == case && measured.is_of(system))?
+        .get(metric)
+}
+
+/// One figure of a workload on one configuration of a system.
+pub fn find_labelled(all: &[Measurement], case: &str, label: &str, metric: Metric) -> Option<f64> {
+    all.iter()
+        .find(|measured| measured.case == case && measured.system == label)?
         .get(metric)
 }
 

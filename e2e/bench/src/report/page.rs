@@ -25,7 +25,8 @@ pub fn publish(directory: &Path, new: Results) -> Result<()> {
     Ok(())
 }
 
-fn generate(directory: &Path, new: Results) -> Result<[(&'static str, String); 3]> {
+fn generate(directory: &Path, mut new: Results) -> Result<Vec<(&'static str, String)>> {
+    let mut files = crate::garden::report::generate(directory, new.remove(&Name::Garden))?;
     let read = |file| {
         std::fs::read_to_string(directory.join(file))
             .with_context(|| format!("cannot read {file} in {}", directory.display()))
@@ -41,7 +42,7 @@ fn generate(directory: &Path, new: Results) -> Result<[(&'static str, String); 3
     let table = measurements(&results, Name::Table);
     replace(&mut page, "comparison", &tables::comparison(table))?;
     replace(&mut page, "shortfalls", &shortfalls(&results))?;
-    for name in Name::defaults() {
+    for name in Name::defaults().filter(|name| *name != Name::Garden) {
         replace(
             &mut page,
             &spelling(&name),
@@ -49,7 +50,8 @@ fn generate(directory: &Path, new: Results) -> Result<[(&'static str, String); 3
         )?;
     }
     let json = serde_json::to_string_pretty(&results)? + "\n";
-    Ok([(JSON, json), (PAGE, page), (CHART, chart::render(table))])
+    files.extend([(JSON, json), (PAGE, page), (CHART, chart::render(table))]);
+    Ok(files)
 }
 
 fn measurements(results: &Results, name: Name) -> &[Measurement] {
@@ -58,18 +60,20 @@ fn measurements(results: &Results, name: Name) -> &[Measurement] {
         .map_or(&[], |report| &report.measurements)
 }
 
-fn section(report: &Report) -> String {
+/// A benchmark's targets, figures and provenance.
+pub fn section(report: &Report) -> String {
     tables::checks(&report.checks)
         + &tables::details(&report.measurements)
         + &tables::provenance(report)
 }
 
-fn replace(page: &mut String, name: &str, text: &str) -> Result<()> {
+/// Replaces the text between the markers for `name`.
+pub fn replace(page: &mut String, name: &str, text: &str) -> Result<()> {
     let (begin, end) = (
         format!("<!-- begin {name} -->"),
         format!("<!-- end {name} -->"),
     );
-    let missing = || format!("{PAGE} must contain {begin} and {end}");
+    let missing = || format!("the page must contain {begin} and {end}");
     let from = page.find(&begin).with_context(missing)? + begin.len();
     let to = from + page[from..].find(&end).with_context(missing)?;
     let text = if text.is_empty() {

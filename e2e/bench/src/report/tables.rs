@@ -16,7 +16,7 @@ pub const COLUMNS: [(System, Protocol); 4] = [
 ];
 
 /// Formats a heading row and its body. Columns after the first `text_columns` are right-aligned.
-fn table(rows: &[Vec<String>], text_columns: usize) -> String {
+pub fn table(rows: &[Vec<String>], text_columns: usize) -> String {
     if rows.len() < 2 {
         return String::new();
     }
@@ -70,29 +70,36 @@ pub fn details(all: &[Measurement]) -> String {
     let kind = |measured: &Measurement| {
         [Metric::P50Ms, Metric::DirtiedBytesPerCall].map(|metric| measured.get(metric).is_some())
     };
-    let section = |section: &[Measurement]| {
-        let metrics: BTreeSet<_> = section
-            .iter()
-            .flat_map(|measured| measured.values.keys())
-            .collect();
-        let headings = ["Workload", "System"]
-            .into_iter()
-            .chain(metrics.iter().map(|metric| metric.label()));
-        let mut rows = vec![headings.map(String::from).collect()];
-        for measured in section {
-            let mut row = vec![measured.case.clone(), measured.system.clone()];
-            row.extend(metrics.iter().map(|metric| cell(measured.get(**metric))));
-            rows.push(row);
-        }
-        table(&rows, 2)
-    };
     all.chunk_by(|a, b| kind(a) == kind(b))
-        .map(section)
+        .map(|section| table(&detail_rows(section), 2))
         .collect()
+}
+
+/// A heading row and one row for each measurement.
+pub fn detail_rows(section: &[Measurement]) -> Vec<Vec<String>> {
+    let metrics: BTreeSet<_> = section
+        .iter()
+        .flat_map(|measured| measured.values.keys())
+        .collect();
+    let headings = ["Workload", "System"]
+        .into_iter()
+        .chain(metrics.iter().map(|metric| metric.label()));
+    let mut rows = vec![headings.map(String::from).collect()];
+    for measured in section {
+        let mut row = vec![measured.case.clone(), measured.system.clone()];
+        row.extend(metrics.iter().map(|metric| cell(measured.get(**metric))));
+        rows.push(row);
+    }
+    rows
 }
 
 /// The targets and their results. The results for two protocols share a cell.
 pub fn checks(all: &[Check]) -> String {
+    table(&check_rows(all), 5)
+}
+
+/// A heading row and one row for each target.
+pub fn check_rows(all: &[Check]) -> Vec<Vec<String>> {
     let mut rows = vec![
         ["Target", "Required", "Result", "Goal", "Result"]
             .map(String::from)
@@ -119,7 +126,7 @@ pub fn checks(all: &[Check]) -> String {
     if all.iter().all(|check| check.required) {
         rows.iter_mut().for_each(|row| row.truncate(3));
     }
-    table(&rows, 5)
+    rows
 }
 
 /// The command, date, hardware and versions.
@@ -130,8 +137,9 @@ pub fn provenance(report: &Report) -> String {
         machine,
         ..
     } = report;
+    let setup = format!("{machine}; {}", report.versions.join(", "));
     format!(
-        "`{command}` on {date}: {machine}; {}.\n\n",
-        report.versions.join(", ")
+        "`{command}` on {date}: {}.\n\n",
+        setup.trim_end_matches("; ")
     )
 }

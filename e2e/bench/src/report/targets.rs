@@ -42,6 +42,14 @@ impl Check {
         }
     }
 
+    /// A required minimum for Flower.
+    pub fn at_least(title: &str, value: Option<f64>, limit: f64) -> Self {
+        Self {
+            at_least: true,
+            ..Self::at_most(title, value, limit)
+        }
+    }
+
     /// Makes the limit a multiple of `reference`.
     pub fn times(self, name: &str, reference: Option<f64>) -> Self {
         Self {

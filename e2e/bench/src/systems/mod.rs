@@ -6,6 +6,8 @@ pub mod flower;
 pub mod postgres;
 pub mod redis;
 
+use std::sync::Arc;
+
 use anyhow::Result;
 use tempfile::TempDir;
 
@@ -13,6 +15,7 @@ use crate::host::process::{self, Process};
 use crate::http::{Http, Protocol, socket::Socket};
 use crate::options::Options;
 use crate::workload::Call;
+use flower::sharded::{KEYS_PER_SHARD, Shard};
 
 /// A measured system.
 #[derive(Clone, Copy, PartialEq, clap::ValueEnum)]
@@ -98,7 +101,8 @@ pub struct Group {
 }
 
 impl Group {
-    fn empty(system: System, options: &Options) -> Result<Self> {
+    /// A group without nodes.
+    pub fn empty(system: System, options: &Options) -> Result<Self> {
         let directory = crate::host::scratch(&options.data_dir)?;
         Ok(Self {
             system,
@@ -233,6 +237,8 @@ impl Group {
 pub enum Client {
     /// JSON over HTTP.
     Flower(Http),
+    /// The same, sent to each key's partition.
+    Sharded(Http, Arc<[Shard]>),
     /// Prepared statements.
     Postgres(postgres::Session),
     /// gRPC.
@@ -248,6 +254,11 @@ impl Client {
     pub async fn call(&mut self, call: &Call) -> Result<()> {
         match self {
             Self::Flower(http) => flower::call(http, call).await,
+            Self::Sharded(http, shards) => {
+                shards[(call.index / KEYS_PER_SHARD) as usize]
+                    .call(http, call)
+                    .await
+            }
             Self::Postgres(session) => session.call(call).await,
             Self::Etcd(http) => etcd::call(http, call).await,
             Self::Redis(socket) => redis::call(socket, call).await,

@@ -1,6 +1,7 @@
 //! Calls to Flower, with the headers that the JavaScript client sends.
 
 mod setup;
+pub mod sharded;
 
 use std::sync::LazyLock;
 use std::time::UNIX_EPOCH;
@@ -13,12 +14,13 @@ use serde_json::{Value, json};
 use super::{Counters, Group};
 use crate::http::{Http, Protocol, Route, metrics::Metrics};
 use crate::workload::{Call, Operation};
-pub use setup::{Setup, leader};
+pub use setup::{Setup, leader, member, report};
 
 /// The key-value application.
 pub const KV: &str = include_str!("../../../apps/kv.js");
 
-const JSON: (&str, &str) = ("content-type", "application/json");
+/// The content type of requests.
+pub const JSON: (&str, &str) = ("content-type", "application/json");
 
 static PUT: LazyLock<Route> = LazyLock::new(|| mutation_route("put"));
 static GET: LazyLock<Route> = LazyLock::new(|| query_route("get", "local"));
@@ -36,10 +38,14 @@ fn query_route(name: &str, class: &'static str) -> Route {
     )
 }
 
-/// Sends a mutation under a new UUIDv7. As in the JavaScript client, all bits after the time are random.
+/// A new UUIDv7. As in the JavaScript client, all bits after the time are random.
+pub fn new_key() -> uuid::Uuid {
+    let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64;
+    uuid::Builder::from_unix_timestamp_millis(now, &rand::random()).into_uuid()
+}
+
 async fn send_mutation(http: &mut Http, route: &Route, body: Bytes) -> Result<Bytes> {
-    let now = UNIX_EPOCH.elapsed()?.as_millis() as u64;
-    let key = uuid::Builder::from_unix_timestamp_millis(now, &rand::random()).into_uuid();
+    let key = new_key();
     let mut text = uuid::Uuid::encode_buffer();
     http.send(route, Some(key.hyphenated().encode_lower(&mut text)), body)
         .await
@@ -51,6 +57,7 @@ pub fn request(call: &Call) -> (&'static Route, Bytes) {
         operation,
         key,
         value,
+        ..
     } = call;
     let uncached = || format!(r#"{{"k":"{key}","n":{}}}"#, rand::random::<u32>() >> 1);
     let (route, body): (&Route, _) = match operation {
@@ -65,6 +72,10 @@ pub fn request(call: &Call) -> (&'static Route, Bytes) {
 /// Makes a key-value call and checks the response.
 pub async fn call(http: &mut Http, call: &Call) -> Result<()> {
     let (route, body) = request(call);
+    call_at(http, route, body, call).await
+}
+
+async fn call_at(http: &mut Http, route: &Route, body: Bytes, call: &Call) -> Result<()> {
     if call.operation == Operation::Write {
         let result = send_mutation(http, route, body).await?;
         ensure!(

@@ -12,9 +12,11 @@ use crate::options::Options;
 use crate::systems::{Group, System};
 
 /// The configuration of a group.
+#[derive(Clone)]
 pub struct Setup<'a> {
     options: &'a Options,
     application: &'a str,
+    group: usize,
     /// The `flower` binary.
     pub program: PathBuf,
     /// The number of nodes.
@@ -31,6 +33,7 @@ impl<'a> Setup<'a> {
         Ok(Self {
             options,
             application,
+            group: 0,
             program: options.flower()?,
             nodes: 3,
             settings: &[],
@@ -40,6 +43,45 @@ impl<'a> Setup<'a> {
 
     /// Starts the nodes, forms the group and deploys the application.
     pub async fn start(&self) -> Result<Group> {
+        let group = self.form().await?;
+        let port = group.admin_ports[0];
+        let deploy = json!({ "fence": fence(port).await?, "source": self.application });
+        admin(port, "deploy", deploy).await?;
+        group.leader().await?;
+        Ok(group)
+    }
+
+    /// Starts a cluster of `count` groups.
+    pub async fn start_groups(&self, count: usize) -> Result<Vec<Group>> {
+        let mut groups = vec![self.start().await?];
+        if count == 1 {
+            return Ok(groups);
+        }
+        for group in 1..count {
+            groups.push(
+                Self {
+                    group,
+                    ..self.clone()
+                }
+                .form()
+                .await?,
+            );
+        }
+        let addresses: Vec<_> = groups.iter().enumerate().map(addresses).collect();
+        let register = async || {
+            let port = groups[0].admin_ports[leader(&groups[0]).await?];
+            admin(port, "groups", json!({ "fence": {}, "groups": addresses })).await
+        };
+        groups[0]
+            .wait("registration of the groups", register)
+            .await?;
+        for group in &groups {
+            group.leader().await?;
+        }
+        Ok(groups)
+    }
+
+    async fn form(&self) -> Result<Group> {
         let mut group = Group::empty(System::Flower, self.options)?;
         for node in 0..self.nodes {
             let address = self.start_node(&mut group, node).await?;
@@ -51,9 +93,6 @@ impl<'a> Setup<'a> {
                 admin(port, "formed", fence(port).await?).await
             })
             .await?;
-        let deploy = json!({ "fence": fence(port).await?, "source": self.application });
-        admin(port, "deploy", deploy).await?;
-        group.leader().await?;
         Ok(group)
     }
 
@@ -70,6 +109,8 @@ impl<'a> Setup<'a> {
             .arg(format!("--admin-port={admin}"))
             .arg("--data")
             .arg(group.directory.path().join(node.to_string()))
+            .env("FLOWER_GROUP", self.group.to_string())
+            .envs((self.group > 0).then_some(("FLOWER_JOIN_CLUSTER", "true")))
             .envs(self.settings.iter().copied())
             .envs(self.options.env.iter().cloned());
         if let Some(cgroup) = self.cgroups.get(node) {
@@ -82,16 +123,11 @@ impl<'a> Setup<'a> {
 
     /// Makes a started node a voter.
     pub async fn join(&self, group: &Group, node: usize, address: &str) -> Result<()> {
-        let identify = async || {
-            let member = report(group.admin_ports[node]).await?["identity"]["member"].take();
-            ensure!(!member.is_null(), "the node has no member id");
-            Ok(member)
-        };
-        let member = group.wait("startup", identify).await?;
+        let member = member(group, node).await?;
         let steps = match node {
             0 => vec![(
                 "bootstrap",
-                json!({ "cluster": "bench", "group": 0, "address": address, "size": self.nodes }),
+                json!({ "cluster": "bench", "group": self.group, "address": address, "size": self.nodes }),
             )],
             _ => vec![
                 ("add-learner", json!({ "address": address })),
@@ -111,6 +147,28 @@ impl<'a> Setup<'a> {
     }
 }
 
+/// The member id of a node, once it has started.
+pub async fn member(group: &Group, node: usize) -> Result<Value> {
+    let identify = async || {
+        let member = report(group.admin_ports[node]).await?["identity"]["member"].take();
+        ensure!(!member.is_null(), "the node has no member id");
+        Ok(member)
+    };
+    group.wait("startup", identify).await
+}
+
+fn addresses((index, group): (usize, &Group)) -> Value {
+    let local = |port| format!("127.0.0.1:{port}");
+    let node = |(client, admin)| json!({ "client": local(client), "admin": local(admin) });
+    let nodes: Vec<_> = group
+        .ports
+        .iter()
+        .zip(&group.admin_ports)
+        .map(node)
+        .collect();
+    json!({ "group": index, "nodes": nodes })
+}
+
 /// Posts to the admin API.
 async fn admin(port: u16, action: &str, body: Value) -> Result<()> {
     once(
@@ -124,7 +182,7 @@ async fn admin(port: u16, action: &str, body: Value) -> Result<()> {
 }
 
 /// A node's report.
-async fn report(port: u16) -> Result<Value> {
+pub async fn report(port: u16) -> Result<Value> {
     let body = once(port, Method::GET, "/v1/admin/report", String::new()).await?;
     Ok(serde_json::from_slice(&body)?)
 }

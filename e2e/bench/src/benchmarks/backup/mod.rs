@@ -1,0 +1,28 @@
+//! Log archiving under load, and the backup and restore of a database larger than memory.
+
+mod archiving;
+mod restore;
+
+use anyhow::Result;
+use tempfile::TempDir;
+
+use crate::options::Options;
+use crate::report::{Measurement, Samples, targets::Check};
+
+/// Runs both parts.
+pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    archiving::run(options, samples).await?;
+    restore::run(options, samples).await
+}
+
+/// The targets of both parts.
+pub fn checks(all: &[Measurement]) -> Vec<Check> {
+    [archiving::checks(all), restore::checks(all)].concat()
+}
+
+/// An empty archive directory and its URL.
+fn archive(options: &Options) -> Result<(TempDir, String)> {
+    let directory = crate::host::scratch(&options.data_dir)?;
+    let url = format!("file://{}", directory.path().canonicalize()?.display());
+    Ok((directory, url))
+}

@@ -1,0 +1,166 @@
+//! The cost of many small partitions, compared with the same rows in a single one.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use futures::future::try_join_all;
+use http::Method;
+use serde_json::json;
+
+use crate::host::usage;
+use crate::http::{Http, Protocol, Route, metrics::Metrics};
+use crate::load::Load;
+use crate::options::Options;
+use crate::report::{Measurement, Metric, Samples, Values, targets::Check};
+use crate::systems::flower::{
+    self, Setup,
+    sharded::{KEYS_PER_SHARD, Shard},
+};
+use crate::systems::{Client, Group};
+use crate::workload::Operation;
+
+const SINGLE: &str = "Flower, single";
+const MANY: &str = "Flower, many";
+const IDLE: &str = "idle after loading";
+const RESTARTED: &str = "idle after a restart";
+const LOADERS: usize = 32;
+
+/// Each workload's name and operation, and whether it uses the keys of all partitions or of one.
+const CASES: [(&str, Operation, bool); 4] = [
+    ("reads of one tenant", Operation::Read, false),
+    ("reads of all tenants", Operation::Read, true),
+    ("writes to one tenant", Operation::Write, false),
+    ("writes to all tenants", Operation::Write, true),
+];
+
+struct Database {
+    label: &'static str,
+    group: Group,
+    shards: Arc<[Shard]>,
+}
+
+/// Loads two one-node groups with the same rows, and alternates between them.
+pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
+    let tenants = options.size(10_000, 200);
+    let mut databases = Vec::new();
+    for (label, partitions) in [(SINGLE, 1), (MANY, tenants)] {
+        let mut setup = Setup::new(options, flower::KV)?;
+        setup.nodes = 1;
+        let mut database = Database {
+            label,
+            group: setup.start().await?,
+            shards: (0..tenants)
+                .map(|index| Shard::new(&name(index % partitions)))
+                .collect(),
+        };
+        let start = Instant::now();
+        try_join_all((0..LOADERS).map(|first| database.create(first, partitions))).await?;
+        try_join_all((0..LOADERS).map(|first| database.fill(first))).await?;
+        samples.add(IDLE, label, database.idle(start, partitions).await?);
+        let start = Instant::now();
+        database.group.processes[0].restart()?;
+        database.group.leader().await?;
+        samples.add(RESTARTED, label, database.idle(start, partitions).await?);
+        databases.push(database);
+    }
+    for (case, operation, all) in CASES {
+        let load = Load::new(
+            operation,
+            KEYS_PER_SHARD * if all { tenants as u32 } else { 1 },
+        );
+        for _ in 0..options.rounds() {
+            for database in &databases {
+                samples.add(
+                    case,
+                    database.label,
+                    database.measure(load, options.duration() / 3).await?,
+                );
+            }
+            databases.reverse();
+        }
+    }
+    Ok(())
+}
+
+fn name(index: usize) -> String {
+    format!("tenant-{index:05}")
+}
+
+impl Database {
+    async fn create(&self, first: usize, partitions: usize) -> Result<()> {
+        let mut http = Http::connect(self.group.admin_ports[0], Protocol::Http1).await?;
+        let route = Route::new(Method::POST, "/v1/admin/partitions", &[flower::JSON]);
+        for index in (first..partitions).step_by(LOADERS) {
+            http.send(
+                &route,
+                None,
+                json!({ "name": name(index) }).to_string().into(),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn fill(&self, first: usize) -> Result<()> {
+        let mut http = Http::connect(self.group.ports[0], Protocol::Http1).await?;
+        for index in (first..self.shards.len()).step_by(LOADERS) {
+            self.shards[index].fill(&mut http, index as u32).await?;
+        }
+        Ok(())
+    }
+
+    /// The time since `start`, and the memory after a checkpoint and a pause.
+    async fn idle(&self, start: Instant, partitions: usize) -> Result<Values> {
+        let (seconds, port) = (start.elapsed().as_secs_f64(), self.group.admin_ports[0]);
+        crate::http::once(port, Method::POST, "/v1/admin/checkpoint", String::new()).await?;
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        let wakeups = usage::wakeups(&self.group.processes, Duration::from_secs(1)).await?;
+        let found = Metrics::scrape(port).await?.get("flower_partitions")?;
+        ensure!(
+            found == partitions as f64,
+            "the node has {found} partitions instead of {partitions}"
+        );
+        Ok(Values::from([
+            (Metric::Seconds, seconds),
+            (Metric::Partitions, found),
+            (
+                Metric::ResidentMib,
+                usage::resident_mib(&self.group.processes[0])?,
+            ),
+            (Metric::DataMib, flower::file_mib(&self.group).await?),
+            (Metric::WakeupsPerSecond, wakeups),
+        ]))
+    }
+
+    async fn measure(&self, load: Load, duration: Duration) -> Result<Values> {
+        let clients = Http::connect_many(self.group.ports[0], Protocol::H2c, load.clients).await?;
+        let clients = clients
+            .into_iter()
+            .map(|http| Client::Sharded(http, self.shards.clone()));
+        let mut values = load
+            .measure_with(&self.group, 0, clients.collect(), duration)
+            .await?;
+        values.retain(|metric, _| metric.is_basic());
+        Ok(values)
+    }
+}
+
+/// Limits the memory of an idle partition and the extra CPU time of a call.
+pub fn checks(all: &[Measurement]) -> Vec<Check> {
+    let get = |case, label, metric| crate::report::find_labelled(all, case, label, metric);
+    let memory = [IDLE, RESTARTED].map(|case| {
+        let extra = |metric| Some(get(case, MANY, metric)? - get(case, SINGLE, metric)?);
+        let each = extra(Metric::ResidentMib)
+            .zip(extra(Metric::Partitions))
+            .map(|(mib, count)| mib.max(0.0) * 1024.0 / count);
+        Check::at_most(&format!("KiB per partition, {case}"), each, 2.0)
+    });
+    let cost = CASES.map(|(case, ..)| {
+        let [many, single] =
+            [MANY, SINGLE].map(|label| get(case, label, Metric::ServerMicrosPerCall));
+        Check::at_most(&format!("CPU per call, {case}"), many, 1.1)
+            .times("a single partition", single)
+    });
+    memory.into_iter().chain(cost).collect()
+}

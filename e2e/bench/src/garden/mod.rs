@@ -1,0 +1,170 @@
+//! The garden benchmark: an audited pizza application on many tenants and Raft groups.
+
+mod actors;
+mod audit;
+mod client;
+mod cluster;
+mod key_value;
+pub mod report;
+pub mod results;
+mod run;
+mod servers;
+pub mod settings;
+mod tally;
+mod tenant;
+mod workload;
+
+use anyhow::{Context, Result};
+
+use crate::options::Options;
+use crate::report::{Measurement, Metric, Samples, find, targets::Check};
+use crate::systems::System;
+use results::Garden;
+use settings::{Routing, Settings};
+
+const PIZZA: &str = include_str!("../../../../docs/examples/pizza.js");
+
+const MAIN: &str = "main";
+const DIRECT: &str = "direct";
+const PROXIED: &str = "proxied";
+const ONE_GROUP: &str = "one group";
+const KEY_VALUE: &str = "key-value";
+
+/// Runs the main workload, then the comparisons, each on a new cluster.
+pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
+    let mut settings = options.garden.clone();
+    let mut programs = vec![("Driver", std::env::current_exe()?)];
+    if options.target.url.is_empty() {
+        programs.push(("Server", options.flower()?));
+    } else {
+        settings = Settings {
+            chaos: false,
+            routing: Routing::Proxied,
+            comparison_duration: 0,
+            ..settings
+        };
+    }
+    settings.validate()?;
+    let with_etcd = settings.comparison_duration > 0 && options.systems.contains(&System::Etcd);
+    if with_etcd {
+        // Report a missing program now instead of after the other runs.
+        System::Etcd.version(options)?;
+    }
+    let read = |path: &std::path::Path| {
+        std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))
+    };
+    let application = match &options.target.application {
+        Some(path) => String::from_utf8(read(path)?)?,
+        None => PIZZA.into(),
+    };
+    let mut measure = async |name, settings| {
+        let run = run::run(name, options, settings, &application).await?;
+        samples.add(name, System::Flower.name(), run.values());
+        anyhow::Ok(run)
+    };
+    let mut garden = Garden {
+        main: measure(MAIN, settings.clone()).await?,
+        comparisons: Vec::new(),
+        hashes: vec![[
+            "Application".into(),
+            cluster::sha256(application.as_bytes()),
+        ]],
+    };
+    for (name, settings) in comparisons(&settings) {
+        garden.comparisons.push(measure(name, settings).await?);
+    }
+    if with_etcd && let Some(one_group) = garden.comparisons.last() {
+        for system in [System::Etcd, System::Flower] {
+            let values = key_value::run(system, options, one_group.settings.clone()).await?;
+            samples.add(KEY_VALUE, system.name(), values);
+        }
+    }
+    for (name, path) in programs {
+        garden
+            .hashes
+            .push([name.into(), cluster::sha256(&read(&path)?)]);
+    }
+    Ok(garden)
+}
+
+/// The runs without leader kills, at the same rate of orders. The last puts all tenants,
+/// customers and couriers on one group.
+fn comparisons(main: &Settings) -> Vec<(&'static str, Settings)> {
+    let orders = main.max_orders * main.comparison_duration as usize / main.duration as usize;
+    let direct = Settings {
+        max_orders: orders.clamp(main.tenants, main.max_orders),
+        duration: main.comparison_duration,
+        chaos: false,
+        routing: Routing::Direct,
+        ..main.clone()
+    };
+    let proxied = Settings {
+        routing: Routing::Proxied,
+        ..direct.clone()
+    };
+    let one_group = Settings {
+        groups: 1,
+        tenants: main.tenants * main.groups,
+        concurrency: main.customers(),
+        workers: main.workers * main.groups,
+        max_orders: direct.max_orders * main.groups,
+        ..direct.clone()
+    };
+    match (main.comparison_duration, main.groups) {
+        (0, _) => Vec::new(),
+        (_, 1) => vec![(ONE_GROUP, one_group)],
+        _ => vec![(PROXIED, proxied), (DIRECT, direct), (ONE_GROUP, one_group)],
+    }
+}
+
+/// The targets. Those of skipped comparisons are left out.
+pub fn checks(all: &[Measurement]) -> Vec<Check> {
+    let get = |case, metric| find(all, case, System::Flower, metric);
+    let total = |metric| {
+        let runs = all.iter().filter(|run| run.is_of(System::Flower));
+        runs.filter_map(|run| run.get(metric))
+            .reduce(|sum, count| sum + count)
+    };
+    let mut checks = vec![
+        Check::at_most("Failed customer calls", total(Metric::Failed), 0.0),
+        Check::at_most("Audit violations", total(Metric::Violations), 0.0),
+        Check::at_most(
+            "Timer lateness p99 outside failovers",
+            get(MAIN, Metric::LatenessP99Ms),
+            2.0,
+        )
+        .times("mutation p99", get(MAIN, Metric::MutationP99Ms)),
+    ];
+    if let etcd @ Some(_) = find(all, KEY_VALUE, System::Etcd, Metric::CallsPerCoreSecond) {
+        for case in [ONE_GROUP, KEY_VALUE] {
+            let flower = get(case, Metric::CallsPerCoreSecond);
+            let required = Check::at_least(
+                &format!("Calls per server core-second, {case}"),
+                flower,
+                1.0,
+            )
+            .times("etcd", etcd);
+            checks.extend([
+                required.clone(),
+                Check {
+                    limit: 2.0,
+                    required: false,
+                    ..required
+                },
+            ]);
+        }
+    }
+    for (title, metric) in [
+        ("Goodput, all groups", Metric::CallsPerSecond),
+        (
+            "Calls per server core-second, all groups",
+            Metric::CallsPerCoreSecond,
+        ),
+    ] {
+        if let direct @ Some(_) = get(DIRECT, metric) {
+            checks
+                .push(Check::at_least(title, direct, 0.7).times(ONE_GROUP, get(ONE_GROUP, metric)));
+        }
+    }
+    checks
+}
