@@ -1,0 +1,173 @@
+//! `status`: the operator's view of a cluster, with live figures from each group's leader.
+
+use anyhow::Result;
+use comfy_table::{Table, presets};
+use flower_api::report::Report;
+use serde_json::{Value, json};
+
+use crate::{
+    args::Output,
+    cluster::{Cluster, Pod},
+    kubectl::{items, text},
+    tunnel::Admin,
+};
+
+/// Describes the cluster. It works without access to Secrets or pods, but then omits the lag.
+pub async fn run(cluster: &Cluster, output: Output) -> Result<String> {
+    let leaders = leaders(cluster).await;
+    Ok(match output {
+        Output::Text => render(cluster, &leaders),
+        Output::Json => format!(
+            "{:#}",
+            json!({ "status": cluster.status(), "leaders": leaders })
+        ),
+    })
+}
+
+async fn leaders(cluster: &Cluster) -> Vec<Report> {
+    let warn =
+        |error: anyhow::Error| eprintln!("warning: revisions and lag are unavailable: {error:#}");
+    let mut groups: Vec<_> = cluster.pods.iter().map(|pod| pod.group).collect();
+    groups.dedup();
+    let mut reports = Vec::new();
+    if let Ok(tokens) = cluster.tokens().await.map_err(warn) {
+        for group in groups {
+            let leader = Admin::leader(cluster, &tokens, group).await.map_err(warn);
+            reports.extend(leader.map(|(_, report)| report));
+        }
+    }
+    reports
+}
+
+/// Joins the parts that are not empty.
+pub fn join(parts: &[&str], separator: &str) -> String {
+    let parts: Vec<_> = parts
+        .iter()
+        .copied()
+        .filter(|part| !part.is_empty())
+        .collect();
+    parts.join(separator)
+}
+
+/// The operator's next step or hold, from the status of a cluster or group.
+pub fn plan(status: &Value) -> String {
+    join(
+        &["step", "hold", "message"].map(|field| text(&status["plan"][field])),
+        ": ",
+    )
+}
+
+/// The text form.
+pub fn render(cluster: &Cluster, leaders: &[Report]) -> String {
+    let status = cluster.status();
+    let conditions = items(&status["conditions"]).iter();
+    let conditions = conditions
+        .map(|one| ["type", "status", "reason", "message"].map(|field| cell(&one[field])));
+    let groups = items(&status["groups"]).iter().map(|group| {
+        let leader = leaders
+            .iter()
+            .find(|report| group["group"] == report.identity.group.0);
+        let revision = cell(&json!(leader.map(|report| report.positions.revision)));
+        let [number, leader, term, voters, partitions] =
+            ["group", "leader", "term", "voters", "partitions"].map(|field| cell(&group[field]));
+        [
+            number,
+            leader,
+            term,
+            voters,
+            partitions,
+            revision,
+            plan(group),
+        ]
+    });
+    let pods = cluster
+        .pods
+        .iter()
+        .map(|pod| pod_row(cluster, pod, leaders));
+    [
+        table(["Cluster:", &cluster.name], summary(cluster)),
+        table(["CONDITION", "STATUS", "REASON", "MESSAGE"], conditions),
+        table(
+            [
+                "GROUP",
+                "LEADER",
+                "TERM",
+                "VOTERS",
+                "PARTITIONS",
+                "REVISION",
+                "PLAN",
+            ],
+            groups,
+        ),
+        table(
+            [
+                "POD", "ROLE", "STATE", "READY", "LAG", "RESTARTS", "VERSION", "NODE",
+            ],
+            pods,
+        ),
+    ]
+    .join("\n\n")
+}
+
+fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
+    let field = |pointer| cluster.object.pointer(pointer).map_or("", text);
+    let window = join(
+        &[
+            field("/status/backup/recoverableFrom"),
+            field("/status/backup/recoverableTo"),
+        ],
+        " to ",
+    );
+    let plan = plan(cluster.status());
+    let rows = [
+        ["Namespace:", field("/metadata/namespace")],
+        ["Cluster ID:", field("/status/clusterId")],
+        ["Image:", field("/status/image")],
+        ["Application:", field("/status/app/hash")],
+        ["Volume size:", field("/status/storage")],
+        ["Usage:", field("/status/footprint/summary")],
+        ["Days until full:", field("/status/daysUntilFull")],
+        ["TLS:", field("/status/tls/mode")],
+        ["Recoverable:", &window],
+        ["Plan:", &plan],
+    ];
+    rows.map(|row| row.map(String::from))
+        .into_iter()
+        .filter(|[_, value]| !value.is_empty())
+}
+
+fn pod_row(cluster: &Cluster, pod: &Pod, leaders: &[Report]) -> [String; 8] {
+    let member = cluster.member(&pod.name);
+    let mut followers = leaders.iter().flat_map(|report| &report.followers);
+    let follower = followers.find(|follower| member["member"] == follower.member.to_string());
+    [
+        pod.name.clone(),
+        cell(&member["role"]),
+        cell(&member["state"]),
+        pod.ready.to_string(),
+        cell(&json!(follower.map(|follower| follower.lag_entries))),
+        pod.restarts.to_string(),
+        cell(&member["version"]),
+        pod.node.clone(),
+    ]
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => "-".into(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+fn table<const N: usize>(heading: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
+    let mut table = Table::new();
+    table
+        .load_preset(presets::NOTHING)
+        .set_header(heading)
+        .add_rows(rows);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 3));
+    }
+    table.trim_fmt()
+}
