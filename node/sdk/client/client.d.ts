@@ -9,6 +9,13 @@ export interface Options {
   token?: string | (() => string | Promise<string>);
   /** Replaces the global `fetch`. */
   fetch?: typeof fetch;
+  /** The partition of all calls, watches and workers; `_` if the option is omitted. */
+  partition?: string;
+  /**
+   * Returns the URL of a Raft group. Once a response has named the partition's group, requests go
+   * there directly instead of through another group's node.
+   */
+  groupUrl?: (group: number) => string | undefined;
 }
 
 export interface CallOptions {
@@ -119,8 +126,13 @@ export interface WorkOptions {
 }
 
 export interface Client {
-  /** Highest revision that this client has seen. */
+  /** Highest revision that this client has seen in its partition. */
   readonly revision: number;
+  /**
+   * The client of a partition, with the same URLs and options and its own session. The same name
+   * returns the same client until that is closed.
+   */
+  partition(name: string): Client;
   query<T = Json>(name: string, args?: object, options?: QueryOptions): Promise<T>;
   /** Runs a mutation at most once, retrying with the same idempotency key. */
   mutate<T = Json>(name: string, args?: object, options?: MutateOptions): Promise<T>;
@@ -143,7 +155,7 @@ export interface Client {
     handler: (message: Message<Body>, context: WorkContext) => unknown,
     options?: WorkOptions,
   ): Promise<void>;
-  /** Cancels all watches, workers and calls. */
+  /** Cancels all watches, workers and calls. The client from `connect` also closes those of other partitions. */
   close(): void;
 }
 
@@ -161,7 +173,8 @@ type Sent<T> = T extends undefined | void ? null : T;
 type Rest<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];
 
 /** A client typed with an application's function names, arguments and results. */
-export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "watch" | "work"> {
+export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "watch" | "work" | "partition"> {
+  partition(name: string): TypedClient<App>;
   work<K extends Names<App, "queue">>(
     queue: K,
     handler: (message: Message<Args<App, "queue", K>>, context: WorkContext) => unknown,

@@ -22,6 +22,9 @@ const REFUSED_MS = 5_000;
 /** No problem of Flower can have a longer wait than this between attempts. */
 const WAIT_MAX_MS = 60_000;
 
+/** After a failure at a group's own URL, calls use the URLs given to `connect` for this long. */
+const DETOUR_MS = 30_000;
+
 /** A clock that is behind the leader's by more is wrong. */
 const CLOCK_BEHIND_MS = 60_000;
 
@@ -34,6 +37,9 @@ const NOT_SENT = [
   "ENETUNREACH",
   "UND_ERR_CONNECT_TIMEOUT",
 ];
+
+/** Node's codes for a rejected certificate or a port without TLS. Both end the handshake. */
+const TLS_REJECTED = /CERT|^UNABLE_TO_VERIFY_LEAF_SIGNATURE$|^ERR_SSL_(WRONG_VERSION_NUMBER|PACKET_LENGTH_TOO_LONG)$/;
 
 export class FlowerError extends Error {
   constructor(message, { code, outcome = "not-applied", problem, key, cause } = {}) {
@@ -67,7 +73,10 @@ function uuidAt(time) {
 export function connect(url, options = {}) {
   // `urls.map(connect)` passes an index.
   const given = typeof options === "number" ? {} : options;
-  return new Client([url].flat(), checkOptions("connect", given, ["token", "fetch"]));
+  checkOptions("connect", given, ["token", "fetch", "partition", "groupUrl"]);
+  // A tenant name that is missing by mistake must not select the default partition.
+  if ("partition" in given) partitionName(given.partition);
+  return new Client([url].flat(), given);
 }
 
 function fromProblem(problem, key, outcome) {
@@ -164,7 +173,7 @@ const givenUp = ({ reason }) => (reason instanceof FlowerError ? reason.code : "
 /** Whether nothing can have been sent. Node tries each address of a name, and tells of all. */
 function neverSent({ cause }) {
   const each = cause?.errors ?? [cause];
-  return each.every((one) => one?.syscall === "connect" || NOT_SENT.includes(one?.code));
+  return each.every((one) => one?.syscall === "connect" || NOT_SENT.includes(one?.code) || TLS_REJECTED.test(one?.code));
 }
 
 /** The pause before attempt `n`, a random part of it, so that clients do not come together. */
@@ -287,6 +296,9 @@ function checkOptions(method, options, known) {
   }
   for (const name of Object.keys(options)) {
     if (known.includes(name) || options[name] === undefined) continue;
+    if (name === "partition" && typeof options[name] === "string") {
+      throw new TypeError(`${method}(): use partition(name).${method}() to choose a partition`);
+    }
     const meant = known.find((one) => MISNOMERS[one] === name && options[one] === undefined);
     const message = `${method}(): unknown option '${name}'; expected ${meant ?? known.join(", ")}`;
     if (meant) throw new TypeError(message);
@@ -303,9 +315,65 @@ function address(url) {
   throw new TypeError(`'${url}' is not a valid node URL; use http://host:port`);
 }
 
+/**
+ * Returns a valid partition name. Names become part of URLs, where `..` would reach another path.
+ * @param {unknown} name
+ */
+function partitionName(name) {
+  if (typeof name === "string" && /^(_|[a-z0-9][a-z0-9_-]{0,62})$/.test(name)) return name;
+  const rule = "use 1 to 63 lowercase letters, digits, '-' and '_', starting with a letter or digit";
+  throw new TypeError(`invalid partition name ${JSON.stringify(name)}: ${rule}`);
+}
+
+/** Chooses the URL for a partition's next request. */
+class Router {
+  #urls;
+  #groupUrl;
+  #at = 0;
+  /** @type {number | undefined} The partition's group, once a proxied response has named it. */
+  #group;
+  #detourUntil = 0;
+
+  /**
+   * @param {string[]} urls
+   * @param {(group: number) => string | undefined} [groupUrl]
+   */
+  constructor(urls, groupUrl) {
+    this.#urls = urls;
+    this.#groupUrl = groupUrl;
+  }
+
+  url() {
+    const direct = this.#group === undefined ? undefined : this.#groupUrl?.(this.#group);
+    return direct ? address(direct) : this.#urls[this.#at % this.#urls.length];
+  }
+
+  /** @param {Response} response */
+  learn(response) {
+    const group = response.ok && response.headers.get("flower-group");
+    if (group && Date.now() >= this.#detourUntil) this.#group = Number(group);
+  }
+
+  /**
+   * Moves on after a failed attempt.
+   * @param {boolean} [responded] Whether Flower itself responded, which shows that the URL works.
+   */
+  rotate(responded = false) {
+    if (this.#group !== undefined && !responded) this.#detourUntil = Date.now() + DETOUR_MS;
+    this.#group = undefined;
+    this.#at++;
+  }
+}
+
 class Client {
   #urls;
-  #at = 0;
+  #router;
+  #groupUrl;
+  #partition;
+  /** @type {Client} The client that `connect` returned. */
+  #root = this;
+  /** @type {Map<string, Client>} The root's open clients of other partitions. */
+  #others = new Map();
   #token;
   #fetch;
   #closing = new AbortController();
@@ -314,9 +382,15 @@ class Client {
   #answered = false;
   revision = 0;
 
-  constructor(urls, { token, fetch = globalThis.fetch } = {}) {
+  constructor(urls, { token, fetch = globalThis.fetch, partition = "_", groupUrl } = {}) {
     if (urls.length === 0) throw new TypeError("connect() requires at least one node URL");
+    if (groupUrl !== undefined && typeof groupUrl !== "function") {
+      throw new TypeError("connect(): groupUrl must be a function from a group's number to its URL");
+    }
     this.#urls = urls.map(address);
+    this.#router = new Router(this.#urls, groupUrl);
+    this.#groupUrl = groupUrl;
+    this.#partition = partitionName(partition);
     this.#token = token;
     this.#fetch = (...request) => fetch(...request);
     this.#watcher = new Watcher({
@@ -324,10 +398,24 @@ class Client {
       signal: this.#closing.signal,
       revision: () => this.revision,
       saw: (revision) => this.#saw(revision),
-      rotate: () => this.#at++,
-      answered: () => this.#answered,
+      rotate: (responded) => this.#router.rotate(responded),
+      answered: () => this.#root.#answered,
       unreachable: (error) => unreachable(this.#urls, error),
     });
+  }
+
+  /** @param {string} name */
+  partition(name) {
+    const root = this.#root;
+    if (partitionName(name) === root.#partition || root.#closing.signal.aborted) return root;
+    let client = root.#others.get(name);
+    if (client === undefined) {
+      const options = { token: root.#token, fetch: root.#fetch, groupUrl: root.#groupUrl, partition: name };
+      client = new Client(root.#urls, options);
+      client.#root = root;
+      root.#others.set(name, client);
+    }
+    return client;
   }
 
   async query(name, args = {}, options = {}) {
@@ -340,7 +428,7 @@ class Client {
     };
     const request = () => ({
       method: "POST",
-      path: `/v1/p/_/q/${encodeURIComponent(name)}`,
+      path: `/q/${encodeURIComponent(name)}`,
       headers: { "flower-read": classOf() },
       body,
     });
@@ -361,7 +449,7 @@ class Client {
     };
     const request = () => ({
       method: "POST",
-      path: `/v1/p/_/m/${encodeURIComponent(name)}`,
+      path: `/m/${encodeURIComponent(name)}`,
       headers: { "idempotency-key": key },
       body,
     });
@@ -397,6 +485,9 @@ class Client {
   }
 
   close() {
+    if (this.#closing.signal.aborted) return;
+    for (const client of this.#others.values()) client.close();
+    this.#root.#others.delete(this.#partition);
     const closed = new FlowerError("the client is closed", { code: "closed" });
     this.#closing.abort(closed);
   }
@@ -405,20 +496,22 @@ class Client {
     if (revision > this.revision) this.revision = revision;
   }
 
-  /** One request to the node that was good last. */
+  /** Sends one request. `path` is relative to the partition. */
   async #send({ method, path, headers, body, signal }) {
     const all = { "content-type": "application/json", ...headers };
+    let url;
     try {
       const token = typeof this.#token === "function" ? await this.#token() : this.#token;
       if (token) all.authorization = `Bearer ${token}`;
       new Headers(all);
+      url = `${this.#router.url()}/v1/p/${this.#partition}${path}`;
     } catch (cause) {
       const why = `could not build the request: ${cause?.message ?? cause}`;
       throw new FlowerError(why, { code: NOT_MADE, cause });
     }
-    const url = this.#urls[this.#at % this.#urls.length] + path;
     const response = await this.#fetch(url, { method, headers: all, body, signal });
-    this.#answered = true;
+    this.#root.#answered = true;
+    this.#router.learn(response);
     return response;
   }
 
@@ -503,12 +596,12 @@ class Client {
         const late = attempt.signal.aborted;
         // What an earlier attempt was told says more than that the time was up.
         if (!late || !error) error = unreachable(this.#urls, failed, key);
-        const absent = !this.#answered && !late && n + 1 >= this.#urls.length;
+        const absent = !this.#root.#answered && !late && n + 1 >= this.#urls.length;
         if (absent) patience = Math.min(timeoutMs, ABSENT_MS);
       } finally {
         attempt.end();
       }
-      this.#at++;
+      this.#router.rotate(error?.problem !== undefined);
       if (!(doubt && resolvable) && Date.now() + wait >= begun + patience) throw error;
       try {
         await sleep(wait, stop);
@@ -636,14 +729,14 @@ class Watcher {
       const queries = [...this.#queries.keys()].map((id) => this.#wanted(id));
       const response = await this.#client.send({
         method: "POST",
-        path: "/v1/p/_/watch",
+        path: "/watch",
         headers: last > 0 ? { "last-event-id": String(last) } : {},
         body: `{"queries":[${queries.join(",")}]}`,
         signal: cut.signal,
       });
       const type = response.headers.get("content-type");
       if (!response.ok || /html|json/.test(type)) {
-        this.#client.rotate();
+        this.#client.rotate(/problem/.test(type));
         return await this.#rejected(response);
       }
       const decoder = new TextDecoder();
@@ -656,7 +749,7 @@ class Watcher {
         for (const frame of frames) {
           const wait = this.#frame(frame);
           if (wait !== undefined) {
-            this.#client.rotate();
+            this.#client.rotate(true);
             return wait;
           }
         }
@@ -760,7 +853,7 @@ class Watcher {
   async #patch(open, body) {
     const attempt = linked([open.cut.signal], ATTEMPT_MS);
     try {
-      const path = `/v1/p/_/watch/${open.id}`;
+      const path = `/watch/${open.id}`;
       const request = { method: "PATCH", path, headers: {}, body, signal: attempt.signal };
       const response = await this.#client.send(request);
       if (!response.ok) {

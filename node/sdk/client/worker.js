@@ -16,7 +16,7 @@ const GRACE_MS = 5_000;
 /** The longest delay that `setTimeout` accepts. */
 const MAX_SLEEP_MS = 2 ** 31 - 1;
 /** Errors that retrying cannot fix. */
-const FATAL = ["unknown-function", "invalid-args", "unauthenticated", "forbidden"];
+const FATAL = ["unknown-function", "unknown-partition", "invalid-args", "unauthenticated", "forbidden"];
 
 /** @param {unknown} error */
 const codeOf = (error) => /** @type {FlowerError | undefined} */ (error)?.code ?? "";
