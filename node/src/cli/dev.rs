@@ -1,10 +1,10 @@
-//! `flower dev`: one node on this computer alone, its application deployed from a file and
-//! again whenever that changes. It calls the node by the admin API, as anybody would; an
-//! application that is refused leaves the one before running.
+//! `flower dev`: a local node or cluster whose application is redeployed when its file changes.
+//! It uses the admin API like any other client; a rejected bundle leaves the previous one active.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::{
     net::{Ipv4Addr, TcpListener},
+    ops::RangeInclusive,
     path::{Path, PathBuf},
     process::ExitCode,
     time::Duration,
@@ -24,7 +24,7 @@ use super::{
 
 use crate::{
     cli::{DevArgs, bundle, deploy},
-    config::{BadSettings, Config, Given, Ports, unknown_variables},
+    config::{BadSettings, Config, Given, unknown_variables},
     host::{
         Host,
         cgroup::{Cgroup, memory_limit},
@@ -32,9 +32,14 @@ use crate::{
     server::{logging, run::Running},
 };
 
+mod cluster;
+mod form;
+mod layout;
 mod say;
 mod watch;
 
+use layout::Layout;
+pub(crate) use layout::Size;
 use say::Say;
 
 /// A laptop has other things to do with its memory.
@@ -43,22 +48,20 @@ const MEMORY_BYTES: u64 = 512 * MIB;
 const FILTER: &str = "error,openraft=off,app=info";
 /// Pages that are being made beside the application come from another port.
 const ORIGINS: &str = "http://localhost:*,http://127.0.0.1:*,http://[::1]:*";
-/// A directory of tokens is for the commands that call a cluster; this node has none.
-const NOT_HERE: &str = "FLOWER_AUTH_DIR";
+/// Local nodes use neither tokens nor TLS, even if the shell is set up for a cluster that does.
+const NOT_HERE: [&str; 2] = ["FLOWER_AUTH_DIR", "FLOWER_TLS_DIR"];
 /// How long the node may take to lead itself.
 const START: Duration = Duration::from_secs(30);
 
 /// Runs until Ctrl-C.
 pub fn run(args: DevArgs, json: bool) -> ExitCode {
+    run_sized(&args, Size::default(), json)
+}
+
+/// Runs a node or a cluster until Ctrl-C.
+pub(crate) fn run_sized(args: &DevArgs, size: Size, json: bool) -> ExitCode {
     let say = Say::new(json);
-    let ended = prepare(&args).and_then(|(prepared, data)| {
-        abort_on_panic();
-        let kept = args.data.is_some();
-        let ended = runtime()?.block_on(session(&args, prepared, kept, &say));
-        drop(data);
-        ended
-    });
-    match ended {
+    match start(args, size, &say) {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
             say.failed(&why);
@@ -67,10 +70,10 @@ pub fn run(args: DevArgs, json: bool) -> ExitCode {
     }
 }
 
-/// The settings of the one node, and the temporary folder that must outlive it.
-fn prepare(args: &DevArgs) -> Result<(Prepared, Option<tempfile::TempDir>), String> {
+fn start(args: &DevArgs, size: Size, say: &Say) -> Result<(), String> {
+    let layout = Layout::choose(args, size)?;
     bundle::read(&args.app)?;
-    let (folder, data) = match &args.data {
+    let (_temporary, data) = match &args.data {
         Some(folder) => (None, folder.clone()),
         None => {
             let made = tempfile::Builder::new()
@@ -84,8 +87,13 @@ fn prepare(args: &DevArgs) -> Result<(Prepared, Option<tempfile::TempDir>), Stri
         }
     };
     let config = settings(&data, args.port, environment(), &Host::default())?;
+    if let Some(layout) = layout {
+        return runtime()?.block_on(cluster::session(args, layout, &config, say));
+    }
     logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
-    Ok((Prepared::new(config, Host::default())?, folder))
+    let prepared = Prepared::new(config, Host::default())?;
+    abort_on_panic();
+    runtime()?.block_on(session(args, prepared, say))
 }
 
 /// What makes it the one node of this computer is fixed; the environment may set the rest.
@@ -99,9 +107,7 @@ fn settings(
     if !wrong.is_empty() {
         return Err(BadSettings(wrong).to_string());
     }
-    environment.retain(|(name, _)| name != NOT_HERE);
-    let cgroup = Cgroup::find(host);
-    let limit = memory_limit(host, cgroup.as_ref()).map_or(MEMORY_BYTES, |(limit, _)| limit);
+    environment.retain(|(name, _)| !NOT_HERE.contains(&name.as_str()));
     let above = |by: u16| {
         let port = port
             .checked_add(by)
@@ -118,14 +124,7 @@ fn settings(
         ("peer-port", peer),
         ("admin-port", admin),
     ]);
-    let given = fixed.or_environment(&environment).or([
-        ("memory-limit-bytes", limit.min(MEMORY_BYTES).to_string()),
-        ("log-format", "text".to_owned()),
-        ("log", FILTER.to_owned()),
-        ("cors-origins", ORIGINS.to_owned()),
-        ("error-details", "on".to_owned()),
-        ("stop-grace-ms", "0".to_owned()),
-    ]);
+    let given = fixed.or_environment(&environment).or(defaults(host));
     let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
     Ok(Config {
         dev: true,
@@ -133,15 +132,29 @@ fn settings(
     })
 }
 
-/// A port that is taken is told with the flag that chooses others; the node would name settings
-/// that this command does not take.
-fn look_for_ports(ports: Ports) -> Result<(), String> {
-    for port in [ports.client, ports.peer, ports.admin] {
+/// The settings that the environment can override.
+fn defaults(host: &Host) -> [(&'static str, String); 6] {
+    let cgroup = Cgroup::find(host);
+    let limit = memory_limit(host, cgroup.as_ref()).map_or(MEMORY_BYTES, |(limit, _)| limit);
+    [
+        ("memory-limit-bytes", limit.min(MEMORY_BYTES).to_string()),
+        ("log-format", "text".to_owned()),
+        ("log", FILTER.to_owned()),
+        ("cors-origins", ORIGINS.to_owned()),
+        ("error-details", "on".to_owned()),
+        ("stop-grace-ms", "0".to_owned()),
+    ]
+}
+
+/// Checks the ports first, because a node's own error would name flags that `dev` does not have.
+fn look_for_ports(ports: RangeInclusive<u16>) -> Result<(), String> {
+    for port in ports.clone() {
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|e| {
             format!(
-                "cannot listen on port {port}: {e}; flower dev uses port {} and the next two. \
+                "cannot listen on port {port}: {e}; flower dev uses ports {} to {}. \
                  Choose another with --port",
-                ports.client
+                ports.start(),
+                ports.end()
             )
         })?;
     }
@@ -149,11 +162,10 @@ fn look_for_ports(ports: Ports) -> Result<(), String> {
 }
 
 /// From the node's start to its end.
-async fn session(args: &DevArgs, prepared: Prepared, kept: bool, say: &Say) -> Result<(), String> {
+async fn session(args: &DevArgs, prepared: Prepared, say: &Say) -> Result<(), String> {
     let ports = prepared.config.ports;
-    look_for_ports(ports)?;
-    let data = prepared.config.data.clone();
-    let limits = prepared.config.limits;
+    look_for_ports(ports.client..=ports.admin)?;
+    let dev = Dev::new(args, &prepared.config);
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
     // A person who starts it twice wants to know at once.
     let mut parts = parts(prepared, Duration::ZERO)
@@ -162,17 +174,12 @@ async fn session(args: &DevArgs, prepared: Prepared, kept: bool, say: &Say) -> R
     parts.node.consensus.standalone = true;
     let tasks = parts.env.tasks.clone();
     let running = Running::start(parts).await.map_err(|e| e.to_string())?;
-    let admin = Endpoint(format!("http://127.0.0.1:{}", ports.admin));
-    let dev = Dev {
-        app: args.app.clone(),
-        client: AdminClient::new(None),
-        admin,
-        peer: format!("127.0.0.1:{}", ports.peer),
-        limits,
+    let work = async {
+        dev.lead().await?;
+        dev.work(args.data.as_ref(), say).await
     };
-    let url = format!("http://127.0.0.1:{}", ports.client);
     let worked = tokio::select! {
-        worked = dev.work(&url, kept.then_some(&data), say) => worked,
+        worked = work => worked,
         _ = signals.next() => Ok(()),
         fatal = tasks.fatal() => Err(fatal.to_string()),
     };
@@ -192,12 +199,24 @@ struct Dev {
     client: AdminClient,
     admin: Endpoint,
     peer: String,
+    url: String,
     limits: crate::config::CallLimits,
 }
 
 impl Dev {
-    async fn work(&self, url: &str, data: Option<&PathBuf>, say: &Say) -> Result<(), String> {
-        self.lead().await?;
+    fn new(args: &DevArgs, Config { ports, limits, .. }: &Config) -> Self {
+        Self {
+            app: args.app.clone(),
+            client: AdminClient::new(None),
+            admin: Endpoint(format!("http://127.0.0.1:{}", ports.admin)),
+            peer: format!("127.0.0.1:{}", ports.peer),
+            url: format!("http://127.0.0.1:{}", ports.client),
+            limits: *limits,
+        }
+    }
+
+    async fn work(&self, data: Option<&PathBuf>, say: &Say) -> Result<(), String> {
+        let url = &self.url;
         let mut changes = watch::Changes::of(&self.app)?;
         say.started(&self.app, url, data);
         let mut hinted = false;

@@ -73,11 +73,16 @@ pub enum Output {
 enum Command {
     /// Run a cluster node. Every flag can also be set as an environment variable.
     Serve,
-    /// Run an application on a local node and redeploy it when its file changes.
+    /// Run an application on a local node or cluster and redeploy it when its file changes.
     ///
     /// The environment variables of `serve` apply, except those for addresses, data and tokens:
     /// the node listens on loopback only, stores its data in --data, and requires no token.
-    Dev(DevArgs),
+    Dev {
+        #[command(flatten)]
+        args: DevArgs,
+        #[command(flatten)]
+        size: dev::Size,
+    },
     /// Validate a bundle and show its declarations and the changes it would make.
     ///
     /// The bundle is loaded locally with the default limits. Exits with 1 if a derived value uses
@@ -174,7 +179,7 @@ pub fn run() -> ExitCode {
             let serve = matches.subcommand_matches("serve");
             return serve::run(serve.unwrap_or(&matches));
         }
-        Command::Dev(args) => return dev::run(args, output == Output::Json),
+        Command::Dev { args, size } => return dev::run_sized(&args, size, output == Output::Json),
         Command::Completions { shell } => {
             let mut text = Vec::new();
             clap_complete::generate(shell, &mut command(), "flower", &mut text);

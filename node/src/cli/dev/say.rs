@@ -1,6 +1,9 @@
 //! What `flower dev` prints: lines for people, or one JSON object a line.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    process::ExitStatus,
+};
 
 use flower_api::{
     admin::{AdminError, Deployed},
@@ -9,6 +12,7 @@ use flower_api::{
 };
 use serde_json::{Value, json};
 
+use super::layout::Node;
 use crate::cli::{bundle, print};
 
 pub(super) struct Say {
@@ -44,6 +48,22 @@ impl Say {
         self.event(
             &json!({ "event": "started", "url": url, "data": data }),
             &text,
+        );
+    }
+
+    pub(super) fn node(&self, Node { name, group, ports }: &Node, pid: u32) {
+        let [url, admin] =
+            [ports.client, ports.admin].map(|port| format!("http://127.0.0.1:{port}"));
+        self.event(
+            &json!({ "event": "node", "name": name, "group": group, "url": url, "adminUrl": admin, "pid": pid }),
+            &format!("Node {name}: {url}, admin {admin}, process {pid}"),
+        );
+    }
+
+    pub(super) fn exited(&self, Node { name, .. }: &Node, status: ExitStatus) {
+        self.event(
+            &json!({ "event": "exited", "name": name }),
+            &format!("Node {name} exited ({status}) and will be restarted."),
         );
     }
 
