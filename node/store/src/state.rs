@@ -372,7 +372,7 @@ impl State {
 }
 
 /// Writes of one space.
-fn write_run(
+pub(crate) fn write_run(
     txn: &WriteTransaction,
     run: &[&Write],
     totals: &mut Totals,

@@ -1,5 +1,7 @@
 //! The receiving side: into a file of its own, in bounded memory, then in the state's place.
 
+mod replay;
+
 use std::{ops::Bound, sync::Arc};
 
 use bytes::{Buf, Bytes};
@@ -351,7 +353,10 @@ impl Verified {
             .header
             .take()
             .ok_or_else(|| redb::Error::Corrupted("the snapshot has no header".into()))?;
-        let mut txn = receiving.open_file()?.db.begin_write()?;
+        let mut txn = match receiving.txn.take() {
+            Some(replayed) => replayed,
+            None => receiving.open_file()?.db.begin_write()?,
+        };
         txn.set_durability(Durability::Immediate)?;
         txn.set_quick_repair(true);
         if let Some((position, bytes)) = header.membership {

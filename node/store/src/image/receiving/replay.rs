@@ -1,0 +1,75 @@
+//! Rolls a received snapshot forward through log records before it is installed, so that a restore
+//! needs one copy of the data and takes effect with one rename.
+
+use flower_api::Revision;
+use flower_engine::Space;
+use redb::ReadableTable;
+
+use super::{COMMIT_BYTES, FILE, Verified};
+use crate::{Fatal, LogRecord, Payload, record::last_writes, state::write_run, tables};
+
+/// Counted for each write in addition to its size, because scattered writes copy whole pages.
+const WRITE_OVERHEAD_BYTES: u64 = 512;
+
+fn failed(error: impl std::fmt::Display) -> Fatal {
+    Fatal::with(FILE, "replaying the log", error)
+}
+
+impl Verified {
+    /// Applies the record that follows [`Verified::applied`].
+    ///
+    /// # Errors
+    /// If the record is out of order or the disk fails. Discard the snapshot afterwards.
+    pub fn replay(&mut self, record: &LogRecord) -> Result<(), Fatal> {
+        let next = self.applied().map_or(0, |at| at.index.saturating_add(1));
+        if record.position.index != next {
+            return Err(failed(format_args!("entry {next} is missing")));
+        }
+        let receiving = &mut self.receiving;
+        let mut totals = receiving.totals;
+        let writes = last_writes(record.payload.patches());
+        let txn = receiving.transaction().map_err(failed)?;
+        for run in writes.chunk_by(|a, b| a.space == b.space) {
+            write_run(txn, run, &mut totals).map_err(failed)?;
+        }
+        receiving.totals = totals;
+        if let Some(header) = &mut receiving.header {
+            header.totals = totals;
+            header.applied = Some(record.position);
+            match &record.payload {
+                Payload::Blank => {}
+                Payload::Entry(entry) => header.revision = header.revision.max(entry.revision.0),
+                Payload::Membership(bytes) => {
+                    header.membership = Some((record.position, bytes.to_vec()));
+                }
+            }
+        }
+        receiving.uncommitted += record.size() + writes.len() as u64 * WRITE_OVERHEAD_BYTES;
+        if receiving.uncommitted >= COMMIT_BYTES {
+            receiving.commit()?;
+        }
+        Ok(())
+    }
+
+    /// The last revision.
+    pub fn revision(&self) -> Revision {
+        Revision(self.receiving.header.as_ref().map_or(0, |h| h.revision))
+    }
+
+    /// The state checksum, computed from the records written.
+    pub fn checksum(&self) -> u128 {
+        self.receiving.totals.checksum
+    }
+
+    /// Reads a record of [`Space::Meta`].
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn meta(&mut self, key: &[u8]) -> Result<Option<Vec<u8>>, Fatal> {
+        let txn = self.receiving.transaction().map_err(failed)?;
+        let table = txn.open_table(tables::of_space(Space::Meta));
+        let table = table.map_err(failed)?;
+        let found = table.get(key).map_err(failed)?;
+        Ok(found.map(|value| value.value().to_vec()))
+    }
+}
