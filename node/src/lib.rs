@@ -1,5 +1,6 @@
 //! The database node: runs the effects that the engine decides.
 
+pub mod backup;
 mod capacity;
 pub mod cli;
 pub mod config;

@@ -108,6 +108,8 @@ struct RunArgs {
         value_name = "TOKEN"
     )]
     token: Option<String>,
+    #[command(flatten)]
+    tls: flower_node::client::TlsArgs,
     /// Number of concurrent clients.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=256))]
     clients: u32,
@@ -176,7 +178,8 @@ fn judge(ops: &[Op], traces: &[u64]) -> Option<String> {
 
 /// What was wrong, if anything was.
 async fn run(args: &RunArgs, output: Output) -> Result<Option<String>> {
-    let target = Real::new(&args.url, args.token.as_deref())?;
+    let connector = args.tls.connector().map_err(anyhow::Error::msg)?;
+    let target = Real::with_connector(&args.url, args.token.as_deref(), &connector)?;
     is_empty(&target, &args.url[0]).await?;
     let seed = args.seed.unwrap_or_else(|| rand::rng().next_u64());
     let clients = clients(args);

@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use flower_api::wire::header;
-use flower_node::client::{self, Api, BadUrl, Stream};
+use flower_node::client::{self, Api, BadUrl, Connector, Stream};
 use http::Method;
 use serde_json::Value;
 
@@ -87,9 +87,24 @@ impl Real {
     /// # Errors
     /// `BadUrl` for anything but a scheme, a host and a port.
     pub fn new(urls: &[String], token: Option<&str>) -> Result<Self, BadUrl> {
-        let apis = urls
-            .iter()
-            .map(|url| Ok((url.clone(), Api::new(url, token)?)));
+        Self::with_connector(urls, token, &Connector::default())
+    }
+
+    /// Like [`Real::new`], with other TLS settings.
+    ///
+    /// # Errors
+    /// As [`Real::new`].
+    pub fn with_connector(
+        urls: &[String],
+        token: Option<&str>,
+        connector: &Connector,
+    ) -> Result<Self, BadUrl> {
+        let apis = urls.iter().map(|url| {
+            Ok((
+                url.clone(),
+                Api::with_connector(url, token, connector.clone())?,
+            ))
+        });
         Ok(Self {
             apis: Arc::new(apis.collect::<Result<_, BadUrl>>()?),
             tries: Arc::default(),

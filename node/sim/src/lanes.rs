@@ -42,7 +42,7 @@ fn latency_ms(lane: LaneId, rng: &mut StdRng) -> u64 {
     let usual = match lane {
         LaneId::Log | LaneId::Files => 0..=3,
         LaneId::State => 0..=1,
-        LaneId::Image => 0..=4,
+        LaneId::Image | LaneId::Archive | LaneId::Backup => 0..=4,
         LaneId::Worker(_) => 0..=2,
     };
     match rng.random_range(0..1_000) {

@@ -14,7 +14,7 @@ use flower_api::{
 };
 use http::Method;
 
-use super::client::{Answer, Api, Chunks, NoAnswer};
+use super::client::{Answer, Api, Chunks, Connector, NoAnswer};
 
 /// Reads answer at once or not at all.
 const READ_LIMIT: Duration = Duration::from_secs(2);
@@ -36,6 +36,7 @@ pub fn limit(patience: Patience) -> Duration {
 #[derive(Clone, Default)]
 pub struct AdminClient {
     token: Option<String>,
+    connector: Connector,
 }
 
 /// Without the token.
@@ -48,7 +49,12 @@ impl std::fmt::Debug for AdminClient {
 impl AdminClient {
     /// Calls with `token`, if there is one.
     pub fn new(token: Option<String>) -> Self {
-        Self { token }
+        Self::with_connector(token, Connector::default())
+    }
+
+    /// Like [`AdminClient::new`], with other TLS settings.
+    pub fn with_connector(token: Option<String>, connector: Connector) -> Self {
+        Self { token, connector }
     }
 
     /// What is deployed; nothing while nothing is.
@@ -163,9 +169,12 @@ impl AdminClient {
     }
 
     fn api(&self, at: &Endpoint) -> Result<Api, AdminError> {
-        Api::new(&at.0, self.token.as_deref()).map_err(|bad| AdminError::Unreachable {
-            endpoint: at.0.clone(),
-            why: bad.to_string(),
+        let connector = self.connector.clone();
+        Api::with_connector(&at.0, self.token.as_deref(), connector).map_err(|bad| {
+            AdminError::Unreachable {
+                endpoint: at.0.clone(),
+                why: bad.to_string(),
+            }
         })
     }
 }

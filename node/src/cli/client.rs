@@ -3,18 +3,17 @@
 //! sent twice.
 
 pub mod sse;
+mod tls;
 
 use std::{collections::VecDeque, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::{
-    client::legacy::{Client, connect::HttpConnector},
-    rt::TokioExecutor,
-};
+use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 
 pub use crate::net::dial::Answer;
+pub use tls::{Connector, TlsArgs};
 
 /// An answer larger than this is not read.
 const ANSWER_BYTES_MAX: usize = 128 << 20;
@@ -53,26 +52,37 @@ pub struct BadUrl {
 pub struct Api {
     base: String,
     token: Option<HeaderValue>,
-    client: Client<HttpConnector, Full<Bytes>>,
+    client: Client<Connector, Full<Bytes>>,
 }
 
 impl Api {
-    /// The API at `url` (`http://host:port`), called with `token`.
+    /// The API at `url` (`http[s]://host:port`), called with `token`.
     ///
     /// # Errors
     /// `BadUrl` for anything but a scheme, a host and a port.
     pub fn new(url: &str, token: Option<&str>) -> Result<Self, BadUrl> {
+        Self::with_connector(url, token, Connector::default())
+    }
+
+    /// Like [`Api::new`], with other TLS settings.
+    ///
+    /// # Errors
+    /// As [`Api::new`].
+    pub fn with_connector(
+        url: &str,
+        token: Option<&str>,
+        connector: Connector,
+    ) -> Result<Self, BadUrl> {
+        const EXPECTED: &str = "expected http://host:port or https://host:port";
         let bad = |why| BadUrl {
             url: url.to_owned(),
             why,
         };
-        let parsed: Uri = url.parse().map_err(|_| bad("expected http://host:port"))?;
-        if parsed.scheme_str() == Some("https") {
-            return Err(bad("nodes do not support TLS; use http://host:port"));
-        }
-        let plain = parsed.scheme_str() == Some("http") && parsed.authority().is_some();
-        if !plain || !matches!(parsed.path(), "" | "/") || parsed.query().is_some() {
-            return Err(bad("expected http://host:port"));
+        let parsed: Uri = url.parse().map_err(|_| bad(EXPECTED))?;
+        let http =
+            matches!(parsed.scheme_str(), Some("http" | "https")) && parsed.authority().is_some();
+        if !http || !matches!(parsed.path(), "" | "/") || parsed.query().is_some() {
+            return Err(bad(EXPECTED));
         }
         let token = token.map(|token| HeaderValue::try_from(format!("Bearer {token}")));
         let mut token = token
@@ -81,9 +91,6 @@ impl Api {
         if let Some(token) = &mut token {
             token.set_sensitive(true);
         }
-        let mut connector = HttpConnector::new();
-        connector.set_nodelay(true);
-        connector.set_connect_timeout(Some(Duration::from_secs(3)));
         let client = Client::builder(TokioExecutor::new())
             .retry_canceled_requests(false)
             .build(connector);
@@ -330,13 +337,13 @@ mod tests {
             "http://127.0.0.1:7700",
             "http://db.ns.svc:7700/",
             "http://[::1]:7700",
+            "https://h:1",
         ] {
             assert!(Api::new(good, None).is_ok(), "{good}");
         }
         for bad in [
             "",
             "127.0.0.1:7700",
-            "https://h:1",
             "http://h:1/v1",
             "http://h/?x",
             "ftp://h",

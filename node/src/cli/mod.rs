@@ -16,6 +16,7 @@ use flower_api::jobs::Kind;
 
 use crate::config::SETTINGS;
 
+mod backup;
 mod bench;
 pub(crate) mod bundle;
 mod call;
@@ -32,6 +33,7 @@ mod jobs;
 pub(crate) mod print;
 mod progress;
 mod recover;
+mod restore;
 mod status;
 mod target;
 mod watch;
@@ -107,6 +109,13 @@ enum Command {
     Export(export::ExportArgs),
     /// Import an export into an empty database, or resume an interrupted import.
     Import(import::ImportArgs),
+    /// Take, verify or list backups of a group whose nodes have FLOWER_BACKUP_URL.
+    Backup(backup::BackupArgs),
+    /// Restore a backup into a new data directory, as the only member of a new cluster.
+    ///
+    /// Restores the latest archived state unless --time or --revision is given. The archive is
+    /// only read, and the source cluster is never contacted.
+    Restore(restore::RestoreArgs),
     /// Show the cluster's members, their roles and their replication lag.
     Status(StatusArgs),
     /// Show a node's memory and disk use.
@@ -197,6 +206,8 @@ pub fn run() -> ExitCode {
         Command::Queues(args) => block_on(jobs::jobs(Kind::Queue, args, output)),
         Command::Export(args) => block_on(export::export(args, output)),
         Command::Import(args) => block_on(import::import(args, output)),
+        Command::Backup(args) => block_on(backup::backup(args, output)),
+        Command::Restore(args) => block_on(restore::restore(args, output)),
         Command::Status(args) => block_on(status::status(args.at, output)),
         Command::Footprint(args) => block_on(footprint::footprint(args.at, output)),
         Command::Recover(args) => block_on(recover::recover(args, output)),

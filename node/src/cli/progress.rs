@@ -17,3 +17,10 @@ pub(super) async fn showing<T>(what: &str, work: impl Future<Output = T>) -> T {
     bar.finish_and_clear();
     done
 }
+
+/// A progress bar for a transfer, cleared when it is dropped.
+pub(super) fn bytes(what: &'static str, total: u64) -> ProgressBar {
+    let template = "{msg} {wide_bar} {bytes}/{total_bytes}, {eta} left";
+    let style = indicatif::ProgressStyle::with_template(template).expect("a valid template");
+    ProgressBar::new(total).with_style(style).with_message(what)
+}

@@ -26,6 +26,12 @@ pub(super) fn admin_url(peer_address: &str) -> Option<Endpoint> {
     Some(Endpoint(format!("http://{host}:{port}")))
 }
 
+/// Like [`admin_url`], with the scheme of `asked`, so that the token never falls back to plaintext.
+pub(super) fn sibling_url(asked: &Endpoint, peer_address: &str) -> Option<Endpoint> {
+    let (scheme, _) = asked.0.split_once("://")?;
+    admin_url(peer_address).map(|url| Endpoint(url.0.replacen("http", scheme, 1)))
+}
+
 /// One line of the table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -155,7 +161,7 @@ async fn ask_all(client: &AdminClient, asked: &Report, at: &Endpoint) -> Answers
         let endpoint = if own {
             Some(at.clone())
         } else {
-            admin_url(address)
+            sibling_url(at, address)
         };
         let answer = match endpoint {
             Some(endpoint) => client.report(&endpoint).await,

@@ -2,10 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use clap::Args;
+use clap::{Args, builder::ArgPredicate};
 use flower_api::admin::Endpoint;
 
-use super::{Failure, admin_client::AdminClient, client::Api};
+use super::{
+    Failure,
+    admin_client::AdminClient,
+    client::{Api, TlsArgs},
+};
 use crate::{host::Host, http::auth};
 
 /// Client API URL.
@@ -17,7 +21,8 @@ pub(super) struct ClientTarget {
         env = "FLOWER_URL",
         hide_env_values = true,
         value_name = "URL",
-        default_value = "http://127.0.0.1:7700"
+        default_value = "http://127.0.0.1:7700",
+        default_value_if("tls_dir", ArgPredicate::IsPresent, "https://127.0.0.1:7700")
     )]
     url: String,
     /// Bearer token for the API.
@@ -36,6 +41,8 @@ pub(super) struct ClientTarget {
         value_name = "DIR"
     )]
     auth_dir: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsArgs,
 }
 
 /// Admin API URL.
@@ -47,7 +54,8 @@ pub(super) struct AdminTarget {
         env = "FLOWER_ADMIN_URL",
         hide_env_values = true,
         value_name = "URL",
-        default_value = "http://127.0.0.1:7702"
+        default_value = "http://127.0.0.1:7702",
+        default_value_if("tls_dir", ArgPredicate::IsPresent, "https://127.0.0.1:7702")
     )]
     admin_url: String,
     /// Bearer token for the API.
@@ -66,12 +74,16 @@ pub(super) struct AdminTarget {
         value_name = "DIR"
     )]
     auth_dir: Option<PathBuf>,
+    #[command(flatten)]
+    tls: TlsArgs,
 }
 
 impl ClientTarget {
     pub(super) fn api(&self) -> Result<Api, Failure> {
         let token = token(self.token.as_deref(), self.auth_dir.as_deref(), "client")?;
-        Api::new(&self.url, token.as_deref()).map_err(|e| Failure::here(format!("--url: {e}")))
+        let connector = self.tls.connector().map_err(Failure::here)?;
+        Api::with_connector(&self.url, token.as_deref(), connector)
+            .map_err(|e| Failure::here(format!("--url: {e}")))
     }
 }
 
@@ -85,7 +97,11 @@ impl AdminTarget {
         // Refused here with the flag's name rather than as a node that cannot be reached.
         Api::new(&self.admin_url, token.as_deref())
             .map_err(|e| Failure::here(format!("--admin-url: {e}")))?;
-        Ok((AdminClient::new(token), Endpoint(self.admin_url.clone())))
+        let connector = self.tls.connector().map_err(Failure::here)?;
+        Ok((
+            AdminClient::with_connector(token, connector),
+            Endpoint(self.admin_url.clone()),
+        ))
     }
 }
 

@@ -8,6 +8,11 @@ use super::SETTINGS;
 pub const CLI_VARIABLES: &[(&str, &str)] = &[
     ("FLOWER_URL", "URL of the client API"),
     ("FLOWER_ADMIN_URL", "URL of the admin API"),
+    ("FLOWER_CA_FILE", "CAs to trust for https URLs"),
+    (
+        "FLOWER_TLS_SERVER_NAME",
+        "name to verify in the certificate",
+    ),
     ("FLOWER_TOKEN", "token for the client API"),
     ("FLOWER_ADMIN_TOKEN", "token for the admin API"),
 ];

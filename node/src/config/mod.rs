@@ -11,6 +11,7 @@ use flower_api::{
 };
 use flower_engine::limits::BuildLimits;
 
+mod backup;
 mod cors;
 mod environment;
 mod given;
@@ -166,6 +167,10 @@ pub struct Config {
     pub ports: Ports,
     /// Directory of the tokens; without one the node listens on loopback only.
     pub auth_dir: Option<PathBuf>,
+    /// Directory of the TLS files; `None` turns TLS off.
+    pub tls_dir: Option<PathBuf>,
+    /// Backups; `None` turns them off.
+    pub backup: Option<crate::backup::BackupSettings>,
     /// How caches are sized.
     pub cache: CachePolicy,
     /// The memory profile.
@@ -254,6 +259,8 @@ impl Config {
             listen,
             ports,
             auth_dir,
+            tls_dir: read.text("tls-dir").map(PathBuf::from),
+            backup: backup::read(&mut read),
             profile,
             cache: cache(&mut read),
             memory_limit_bytes: read.bytes_if_given("memory-limit-bytes", 16 * MIB..=1024 * GIB),

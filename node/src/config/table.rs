@@ -102,6 +102,68 @@ pub const SETTINGS: &[Setting] = &[
          reloaded on change. Required unless the node listens on loopback",
     ),
     setting(
+        "tls-dir",
+        "DIR",
+        "",
+        "Directory with tls.crt, tls.key, ca.crt and optionally mode, which are reloaded on \
+         change. Enables TLS",
+    ),
+    setting(
+        "backup-url",
+        "URL",
+        "",
+        "Enables backups to s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or \
+         file:///PATH",
+    ),
+    setting(
+        "backup-endpoint",
+        "URL",
+        "",
+        "Endpoint of the backup store, if it is not the provider's public one",
+    ),
+    setting(
+        "backup-region",
+        "NAME",
+        "",
+        "S3 region of the backup store; defaults to us-east-1",
+    ),
+    setting(
+        "backup-credentials-dir",
+        "DIR",
+        "",
+        "Directory with one file per credential for the backup store, such as AWS_ACCESS_KEY_ID",
+    ),
+    setting(
+        "backup-workload-identity",
+        "false|true",
+        "false",
+        "Allow backup credentials from the environment and the cloud's metadata service",
+    ),
+    setting(
+        "backup-schedule",
+        "CRON",
+        "0 2 * * *",
+        "Schedule of backup snapshots, in UTC",
+    ),
+    setting(
+        "backup-drill-schedule",
+        "CRON",
+        "",
+        "Schedule of restore drills, in UTC; by default there are none",
+    ),
+    setting(
+        "backup-retention-ms",
+        "MILLISECONDS",
+        "604800000",
+        "How far back a restore can go",
+    ),
+    setting(
+        "backup-interval-ms",
+        "MILLISECONDS",
+        "2000",
+        "How often new log entries are archived",
+    ),
+    setting(
         "profile",
         "standard|small",
         "standard",

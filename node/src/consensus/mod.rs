@@ -39,6 +39,7 @@ pub use propose::{AppliedSignal, FlushedSignal, Proposal, ProposeError};
 pub(crate) use recovery::revive::{carry_out, tell_given_up};
 pub use report::ConsensusReport;
 pub use settings::{ConsensusSettings, Timing};
+pub(crate) use snapshot::restore::{Detached, Founder};
 pub use storage::space::Hold;
 pub use storage::state::AppliedAt;
 pub use transport::handshake::{FixedSecrets, PeerSecrets};
@@ -70,6 +71,9 @@ struct Inner {
     log: FlushedLog,
     state: StateStore,
     space: Space,
+    unarchived: storage::unarchived::Unarchived,
+    /// Held by whoever writes `state.redb.incoming`.
+    incoming: Arc<tokio::sync::Mutex<()>>,
     fences: Fences,
     leadership: watch::Receiver<Option<Leadership>>,
     recovered: watch::Receiver<bool>,
@@ -142,9 +146,11 @@ impl Consensus {
             receiving: Arc::default(),
             complaints: Arc::default(),
         };
+        let incoming = server.receiving.clone();
         server.start(listener, settings.timing);
         let watched = leadership::watch(env, &raft, &state, &me);
-        storage::upkeep::start(env, &raft, &state, &log, &outgoing, &space, &settings);
+        let unarchived =
+            storage::upkeep::start(env, &raft, &state, &log, &outgoing, &space, &settings);
         let opened = Self(Arc::new(Inner {
             env: env.clone(),
             fences: Fences::new(env, &raft, &links),
@@ -156,6 +162,8 @@ impl Consensus {
             log,
             state,
             space,
+            unarchived,
+            incoming,
             leadership: watched.leadership,
             recovered: watched.recovered,
             counters: watched.counters,
@@ -166,13 +174,17 @@ impl Consensus {
             hangs: AtomicBool::new(false),
             listening,
         }));
-        env.tasks
-            .spawn("volume", storage::hang::watch(opened.clone()));
-        env.tasks.spawn(
-            "peer addresses",
-            transport::addresses::refresh(opened.clone()),
-        );
+        opened.spawn_monitors();
         Ok(opened)
+    }
+
+    fn spawn_monitors(&self) {
+        let tasks = &self.0.env.tasks;
+        tasks.spawn("volume", storage::hang::watch(self.clone()));
+        tasks.spawn(
+            "peer addresses",
+            transport::addresses::refresh(self.clone()),
+        );
     }
 
     /// The leadership that this node holds, once everything before its own first entry is

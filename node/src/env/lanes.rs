@@ -15,6 +15,10 @@ pub enum LaneId {
     Files,
     /// A JavaScript worker.
     Worker(u32),
+    /// Reads and compresses the log for the backup archive.
+    Archive,
+    /// Backup snapshots, drills and restores, which must not delay log archiving.
+    Backup,
 }
 
 impl fmt::Display for LaneId {
@@ -24,6 +28,8 @@ impl fmt::Display for LaneId {
             Self::State => f.write_str("state"),
             Self::Image => f.write_str("image"),
             Self::Files => f.write_str("files"),
+            Self::Archive => f.write_str("archive"),
+            Self::Backup => f.write_str("backup"),
             Self::Worker(n) => write!(f, "worker-{n}"),
         }
     }

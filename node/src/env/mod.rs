@@ -180,6 +180,10 @@ pub trait Net: Send + Sync {
     fn leads_to(&self, to: &str, at: SocketAddr) -> Fut<'_, bool> {
         Box::pin(std::future::ready(to.parse() == Ok(at)))
     }
+    /// The TLS layer, if this network has one.
+    fn tls(&self) -> Option<&crate::net::tls::Tls> {
+        None
+    }
 }
 
 /// Accepts connections.

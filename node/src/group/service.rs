@@ -22,6 +22,7 @@ use flower_store::FileName;
 use tokio::sync::Semaphore;
 
 use crate::{
+    backup::{BackupSettings, Backups},
     capacity::Sizing,
     config::{CorsOrigins, WatchLimits},
     consensus::Consensus,
@@ -77,6 +78,8 @@ pub struct ServeSettings {
     pub http_idle_timeout: Duration,
     /// Results of queries that are kept, bytes.
     pub query_cache_bytes: u64,
+    /// Backups; `None` turns them off.
+    pub backup: Option<BackupSettings>,
     /// Watches.
     pub watches: WatchLimits,
     /// Origins whose pages may call.
@@ -97,6 +100,7 @@ impl Default for ServeSettings {
             admin_above_peer: 1,
             error_details: false,
             dev: false,
+            backup: None,
             stop_grace: Duration::from_secs(5),
             http_idle_timeout: Duration::from_secs(75),
             query_cache_bytes: limits::QUERY_CACHE_BYTES,
@@ -120,6 +124,7 @@ impl From<&crate::config::Config> for ServeSettings {
             admin_above_peer: i32::from(config.ports.admin) - i32::from(config.ports.peer),
             error_details: config.error_details,
             dev: config.dev,
+            backup: config.backup.clone(),
             stop_grace: Duration::from_millis(config.stop_grace_ms),
             http_idle_timeout: Duration::from_millis(config.http_idle_timeout_ms),
             watches: config.watches,
@@ -152,6 +157,7 @@ pub struct Service {
     pub settings: Arc<ServeSettings>,
     /// One export at a time.
     pub(crate) exporting: Arc<Semaphore>,
+    pub(crate) backups: Arc<Backups>,
     name: Arc<str>,
     meter: Arc<Meter>,
     pub(crate) sizing: Arc<parking_lot::Mutex<Sizing>>,
@@ -211,6 +217,7 @@ impl Service {
             queries,
             workers,
             sizing: Arc::new(Sizing::new(plan, settings.workers).into()),
+            backups: Backups::start(env, consensus, settings.backup.clone()),
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),
             name: name.into(),
@@ -328,8 +335,8 @@ impl Service {
             disk: self.consensus.disk(),
             capacity: Some(self.capacity()),
             partitioning: None,
-            backup: None,
-            tls: None,
+            backup: Some(self.backups.status()),
+            tls: self.env.net.tls().map(|tls| tls.status()),
         })
     }
 

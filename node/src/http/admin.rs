@@ -13,6 +13,7 @@ use axum::{
 };
 use flower_api::{
     admin::{AddLearner, Bootstrap, Deploy, Done, Fence, OfMember, Recover, path},
+    backup,
     report::Report,
     wire::{Problem, code, header},
 };
@@ -64,6 +65,8 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::CHECKPOINT, post(checkpoint))
         .route(path::RECOVERY, get(recovery))
         .route(path::RECOVER, post(recover))
+        .route(backup::path::BACKUP, post(super::backup::backup))
+        .route(backup::path::RESTORE, post(super::backup::restore))
         .route(path::CATCH_UP, post(capacity::catch_up))
         .route(path::COMPACT, post(capacity::compact))
         .route(path::TUNE, post(capacity::tune))
@@ -193,7 +196,11 @@ async fn report(State(front): State<Front>, request: Request) -> Response {
         // The operator replaces a member whose data is lost; it must hear of it.
         if let Stage::Broken(identity) = &**front.0.stage.load() {
             let why = front.verdict().reason().unwrap_or_default();
-            return Ok(Report::bare((**identity).clone(), why));
+            return Ok(Report {
+                backup: Some(backup::BackupStatus::default()),
+                tls: front.0.env.net.tls().map(|tls| tls.status()),
+                ..Report::bare((**identity).clone(), why)
+            });
         }
         let service = front.service()?;
         service

@@ -5,6 +5,7 @@
 mod admin;
 mod args;
 pub mod auth;
+mod backup;
 mod body;
 mod calls;
 mod capacity;
@@ -19,6 +20,7 @@ mod jobs;
 mod mutation;
 mod names;
 mod pages;
+mod plaintext;
 mod problem;
 mod query;
 mod server;
@@ -149,6 +151,11 @@ impl Front {
         let plain = api == Api::Client && self.0.settings.cors.is_none();
         let front = self.clone();
         Arc::new(move |request| {
+            let plaintext = request.extensions().get::<plaintext::Plaintext>();
+            if let Some(problem) = plaintext.and_then(|p| p.refusal(request.uri().path())) {
+                let id = front.request_id(&request.into_parts().0);
+                return Box::pin(std::future::ready(problem::respond(problem, &id)));
+            }
             if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.judge(&request)) {
                 let id = front.request_id(&request.into_parts().0);
                 return Box::pin(std::future::ready(problem::respond(*problem, &id)));

@@ -4,6 +4,7 @@
 use std::{
     convert::Infallible,
     io,
+    net::SocketAddr,
     pin::Pin,
     sync::{
         Arc,
@@ -14,11 +15,15 @@ use std::{
 };
 
 use axum::{body::Body, response::Response};
+use futures::FutureExt;
 use http::{Request, Version};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
     rt::{TokioExecutor, TokioIo, TokioTimer},
-    server::{conn::auto, graceful::GracefulShutdown},
+    server::{
+        conn::auto,
+        graceful::{GracefulShutdown, Watcher},
+    },
 };
 use parking_lot::Mutex;
 use tokio::{
@@ -29,13 +34,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     auth::Api,
-    guests::Guests,
+    guests::{Guests, Seat},
     head_timer::{HEADER_LIMIT, HeadTimer},
-    unread::Unread,
+    plaintext::Plaintext,
+    unread::{Reader, Unread},
 };
 use crate::{
     env::{ByteStream, Env, Fatal, Fut, Listener},
     group::service::ServeSettings,
+    net::tls::Accepted,
 };
 
 /// Calls of one HTTP/2 connection at a time.
@@ -116,32 +123,27 @@ impl Doors {
         let unread = Arc::clone(&self.unread);
         env.tasks.spawn(role, async move {
             loop {
-                let (stream, permit) = tokio::select! {
+                let (stream, from, permit) = tokio::select! {
                     biased;
                     () = world.tasks.stopping() => return Ok::<(), Fatal>(()),
                     () = closing.cancelled() => break,
                     accepted = next(&world, &mut *listener, &room, &guests) => accepted,
                 };
-                let timer = HeadTimer::new(&world, idle_timeout);
-                let stream = TokioIo::new(Prompt::new(&world, stream, stall, timer.clone()));
-                let reader = unread.reader();
-                let seat = guests.enter();
-                let (answers, calls, handler) = (reader.clone(), seat.clone(), handler.clone());
-                let multiplexed = Arc::new(AtomicBool::new(false));
-                let http2 = multiplexed.clone();
-                let service = service_fn(move |request: Request<Incoming>| {
-                    http2.store(request.version() == Version::HTTP_2, Relaxed);
-                    let (answers, call) = (answers.clone(), calls.call());
-                    let answer = handler(request.map(Body::new));
-                    async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await))) }
-                });
-                let connection = builder(timer)
-                    .serve_connection(stream, service)
-                    .into_owned();
+                let (reader, seat) = (unread.reader(), guests.enter());
                 let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
                     break;
                 };
-                let connection = coalesced(watcher.watch(connection), multiplexed);
+                let connection = Connection {
+                    env: world.clone(),
+                    stall,
+                    idle_timeout,
+                    handler: handler.clone(),
+                    reader: reader.clone(),
+                    seat: seat.clone(),
+                    watcher,
+                    closing: closing.clone(),
+                };
+                let connection = connection.accept(stream, api, from);
                 world.tasks.spawn_brief("connection", async move {
                     let ended = tokio::select! {
                         biased;
@@ -174,6 +176,68 @@ impl Doors {
     }
 }
 
+/// What is needed to serve one connection.
+struct Connection {
+    env: Env,
+    stall: Duration,
+    idle_timeout: Duration,
+    handler: Handler,
+    reader: Arc<Reader>,
+    seat: Arc<Seat>,
+    watcher: Watcher,
+    closing: CancellationToken,
+}
+
+type Serving = Fut<'static, Result<(), tower::BoxError>>;
+
+impl Connection {
+    /// Serves the connection, after a TLS handshake if the node has TLS and the client starts one.
+    fn accept(self, stream: Box<dyn ByteStream>, api: Api, from: SocketAddr) -> Serving {
+        let Some(tls) = self.env.net.tls().cloned() else {
+            return self.serve(stream, None);
+        };
+        Box::pin(async move {
+            let accepted = self
+                .closing
+                .run_until_cancelled(tls.accept(stream, false))
+                .await;
+            match accepted.transpose()? {
+                Some(Accepted::Encrypted(stream)) => self.serve(stream, None).await,
+                Some(Accepted::Plaintext(stream)) => {
+                    self.serve(stream, Some(Plaintext::new(&tls, api, from)))
+                        .await
+                }
+                None => Ok(()),
+            }
+        })
+    }
+
+    fn serve(self, stream: Box<dyn ByteStream>, plaintext: Option<Plaintext>) -> Serving {
+        let timer = HeadTimer::new(&self.env, self.idle_timeout);
+        let stream = TokioIo::new(Prompt::new(&self.env, stream, self.stall, timer.clone()));
+        let multiplexed = Arc::new(AtomicBool::new(false));
+        let (http2, marker) = (multiplexed.clone(), plaintext.clone());
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            http2.store(request.version() == Version::HTTP_2, Relaxed);
+            if let Some(marker) = &marker {
+                request.extensions_mut().insert(marker.clone());
+            }
+            let (answers, call) = (self.reader.clone(), self.seat.call());
+            let answer = (self.handler)(request.map(Body::new));
+            async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await))) }
+        });
+        let connection = builder(timer)
+            .serve_connection(stream, service)
+            .into_owned();
+        let Some(plaintext) = plaintext else {
+            return coalesced(self.watcher.watch(connection), multiplexed);
+        };
+        let serving = plaintext.serve(self.env, connection, multiplexed.clone(), self.closing);
+        // Shutdown waits until the watcher is dropped.
+        coalesced(serving.inspect(move |_| drop(self.watcher)), multiplexed)
+    }
+}
+
 /// Runs an HTTP/2 connection after the other ready tasks, so that their responses share a write.
 /// Tokio would otherwise run it right after each stream that wakes it.
 fn coalesced<F: Future + Send + 'static>(
@@ -197,7 +261,11 @@ async fn next(
     listener: &mut dyn Listener,
     room: &Arc<Semaphore>,
     guests: &Guests,
-) -> (Box<dyn ByteStream>, tokio::sync::OwnedSemaphorePermit) {
+) -> (
+    Box<dyn ByteStream>,
+    SocketAddr,
+    tokio::sync::OwnedSemaphorePermit,
+) {
     loop {
         let permit = loop {
             if room.available_permits() == 0 {
@@ -209,7 +277,7 @@ async fn next(
             }
         };
         match listener.accept().await {
-            Ok((stream, _)) => return (stream, permit),
+            Ok((stream, from)) => return (stream, from, permit),
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");
                 env.sleep(ACCEPT_PAUSE).await;
@@ -347,7 +415,7 @@ impl AsyncWrite for Prompt {
         if self.lingering.is_none() {
             match Pin::new(&mut self.stream).poll_shutdown(cx) {
                 Poll::Ready(Ok(())) => {}
-                other => return other,
+                other => return self.unstuck(cx, other),
             }
         }
         self.linger(cx).map(Ok)

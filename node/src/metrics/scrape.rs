@@ -60,6 +60,10 @@ impl Scrape {
         }
     }
 
+    fn seconds(&mut self, name: &'static str, ms: u64) {
+        self.set(name, &[], ms as f64 / 1_000.0);
+    }
+
     fn flag(&mut self, name: &'static str, value: bool) {
         self.number(name, u64::from(value));
     }
@@ -69,6 +73,8 @@ impl Scrape {
 pub(super) fn gather(report: &Report, observed: &Observed) -> Vec<MetricFamily> {
     let mut scrape = Scrape::default();
     raft(&mut scrape, report);
+    backup(&mut scrape, report);
+    tls(&mut scrape, report);
     memory(&mut scrape, report, observed);
     stored(&mut scrape, report, observed);
     capacity(&mut scrape, report);
@@ -98,6 +104,48 @@ fn jobs(scrape: &mut Scrape, observed: &Observed) {
         scrape.set(count, &[&summary.name, "pending"], summary.pending as f64);
         scrape.set(count, &[&summary.name, "failed"], summary.failed as f64);
         scrape.set(age, &[&summary.name], summary.overdue_ms as f64 / 1_000.0);
+    }
+}
+
+fn backup(scrape: &mut Scrape, report: &Report) {
+    let Some(backup) = report.backup.as_ref().filter(|backup| backup.enabled) else {
+        return;
+    };
+    scrape.number("flower_backup_uploaded_bytes_total", backup.uploaded_bytes);
+    if let Some(ms) = backup.unarchived_ms {
+        scrape.seconds("flower_backup_unarchived_seconds", ms);
+        scrape.flag("flower_backup_failing", backup.error.is_some());
+    }
+    if let Some(last) = &backup.last_snapshot {
+        scrape.seconds("flower_backup_last_snapshot_timestamp_seconds", last.at_ms);
+    }
+    if let Some(window) = &backup.window {
+        scrape.seconds(
+            "flower_backup_window_start_timestamp_seconds",
+            window.earliest_ms,
+        );
+    }
+    if let Some(drill) = &backup.last_drill {
+        scrape.seconds("flower_backup_last_drill_timestamp_seconds", drill.at_ms);
+        scrape.flag("flower_backup_drill_failed", drill.error.is_some());
+    }
+}
+
+fn tls(scrape: &mut Scrape, report: &Report) {
+    if let Some(tls) = &report.tls {
+        scrape.seconds(
+            "flower_tls_certificate_expiry_timestamp_seconds",
+            tls.expires_at_ms,
+        );
+        scrape.seconds(
+            "flower_tls_ca_expiry_timestamp_seconds",
+            tls.ca_expires_at_ms,
+        );
+        scrape.flag("flower_tls_reload_failing", tls.error.is_some());
+        scrape.number(
+            "flower_tls_handshake_failures_total",
+            tls.handshake_failures,
+        );
     }
 }
 

@@ -434,6 +434,61 @@ pub const METRICS: &[Metric] = &[
         "Duration of snapshot transfers.",
     ),
     gauge(
+        "flower_backup_unarchived_seconds",
+        &[],
+        "Upper bound on the age of the oldest write that cannot be restored yet. Leader only.",
+    ),
+    gauge(
+        "flower_backup_failing",
+        &[],
+        "1 while log archiving, snapshots or retention fail. Leader only.",
+    ),
+    gauge(
+        "flower_backup_last_snapshot_timestamp_seconds",
+        &[],
+        "Time of the newest backup snapshot. Leader only.",
+    ),
+    gauge(
+        "flower_backup_window_start_timestamp_seconds",
+        &[],
+        "Start of the most recent recoverable window. Leader only.",
+    ),
+    gauge(
+        "flower_backup_last_drill_timestamp_seconds",
+        &[],
+        "Time of the last restore drill. Leader only.",
+    ),
+    gauge(
+        "flower_backup_drill_failed",
+        &[],
+        "1 if the last restore drill failed. Leader only.",
+    ),
+    counter(
+        "flower_backup_uploaded_bytes_total",
+        &[],
+        "Bytes uploaded to the backup store.",
+    ),
+    gauge(
+        "flower_tls_certificate_expiry_timestamp_seconds",
+        &[],
+        "Expiry of the node's certificate.",
+    ),
+    gauge(
+        "flower_tls_ca_expiry_timestamp_seconds",
+        &[],
+        "Expiry of the CA that issued the node's certificate.",
+    ),
+    gauge(
+        "flower_tls_reload_failing",
+        &[],
+        "1 while the TLS files on disk are unusable.",
+    ),
+    counter(
+        "flower_tls_handshake_failures_total",
+        &[],
+        "Failed TLS handshakes, incoming and outgoing.",
+    ),
+    gauge(
         "flower_view_oldest_age_seconds",
         &[],
         "Age of the oldest open read view.",

@@ -85,8 +85,8 @@ fn report() -> Report {
         replayed_entries: 0,
         full_repairs: 0,
         partitioning: None,
-        backup: None,
-        tls: None,
+        backup: Some(backup()),
+        tls: Some(tls()),
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {
@@ -116,6 +116,24 @@ fn capacity() -> flower_api::capacity::Capacity {
         }),
         ..Default::default()
     }
+}
+
+fn backup() -> flower_api::backup::BackupStatus {
+    let status = serde_json::json!({
+        "enabled": true, "unarchivedMs": 1_500,
+        "window": { "earliestMs": 1, "latestMs": 2, "earliestRevision": 1, "latestRevision": 2 },
+        "lastSnapshot": { "atMs": 1, "revision": 1, "bytes": 1 },
+        "lastDrill": { "atMs": 2, "revision": 2 },
+    });
+    serde_json::from_value(status).unwrap()
+}
+
+fn tls() -> flower_api::tls::TlsStatus {
+    let status = serde_json::json!({
+        "mode": "dial", "certificateSha256": "", "caSha256": "",
+        "expiresAtMs": 1, "caExpiresAtMs": 2, "handshakeFailures": 0,
+    });
+    serde_json::from_value(status).unwrap()
 }
 
 fn observed() -> Observed {

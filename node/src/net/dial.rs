@@ -78,7 +78,7 @@ impl tower_service::Service<Uri> for Dialer {
 }
 
 /// A connection as an HTTP client wants it.
-pub struct Dialed(Box<dyn ByteStream>);
+pub struct Dialed(pub(crate) Box<dyn ByteStream>);
 
 impl Connection for Dialed {
     fn connected(&self) -> Connected {

@@ -3,3 +3,4 @@
 pub mod dial;
 pub mod forward;
 pub mod share;
+pub mod tls;

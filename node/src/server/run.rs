@@ -132,6 +132,9 @@ impl Running {
     pub async fn stop(self) -> Result<(), Fatal> {
         self.front.prepare_stop().await;
         self.front.close(CLOSE_LIMIT).await;
+        if let Some(service) = &self.service {
+            service.backups.flush().await;
+        }
         match self.node.consensus() {
             Some(consensus) => consensus.shutdown().await?,
             None => self.env.tasks.stop(),

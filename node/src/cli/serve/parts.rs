@@ -19,6 +19,7 @@ use crate::{
     group::service::ServeSettings,
     http::auth::Tokens,
     metrics::Metrics,
+    net::tls::Tls,
     server::{lifecycle::NodeSettings, run::Parts},
 };
 
@@ -72,11 +73,16 @@ pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Part
             config.data.display()
         ))
     })?;
-    let env = Env::real(Arc::new(disk)).map_err(|e| {
+    let mut env = Env::real(Arc::new(disk)).map_err(|e| {
         Fatal::new(format!(
             "cannot read the system's random number generator: {e}"
         ))
     })?;
+    if let Some(dir) = &config.tls_dir
+        && !config.dev
+    {
+        env.net = Arc::new(Tls::start(&env, dir.clone(), &config.advertise)?);
+    }
     follow_tokens(&env, tokens.clone());
     let at = |port| SocketAddr::new(config.listen, port);
     let host = config

@@ -29,12 +29,20 @@ pub(crate) async fn ask(
     mut rng: StdRng,
     question: &Request,
 ) -> Result<Response, String> {
-    let mut stream = match env.within(CONNECT_LIMIT, env.net.dial(address)).await {
+    // A member that fails the TLS handshake is running, so it must not be reported as gone.
+    let tls = env.net.tls();
+    let tcp = tls.map_or(&*env.net, |tls| tls.underlying());
+    let mut stream = match env.within(CONNECT_LIMIT, tcp.dial(address)).await {
         Some(Ok(stream)) => stream,
         Some(Err(error)) => return Err(error.to_string()),
         None => return Err(format!("no connection within {CONNECT_LIMIT:?}")),
     };
-    let exchange = exchange(&mut stream, hello, tokens, &mut rng, question);
+    let exchange = async move {
+        if let Some(tls) = tls {
+            stream = tls.secure(stream, address).await?;
+        }
+        exchange(&mut stream, hello, tokens, &mut rng, question).await
+    };
     match env.within(CONNECT_LIMIT, exchange).await {
         Some(Ok(response)) => Ok(response),
         Some(Err(HandshakeError::Refused(refusal))) if is_gone(&refusal) => {

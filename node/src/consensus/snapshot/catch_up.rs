@@ -48,8 +48,12 @@ impl Consensus {
         let metrics = self.leading()?;
         let durable = inner.state.checkpoint_position().map(|at| at.index);
         let covered = metrics.snapshot.map(|id| id.index).min(durable);
-        let upto =
-            purge_point(call.member, &self.followers(&metrics), covered).map_err(unsafe_now)?;
+        let followers = self.followers(&metrics);
+        let upto = purge_point(call.member, &followers, covered).map_err(unsafe_now)?;
+        let archived = inner.unarchived.first().checked_sub(1).min(Some(upto));
+        let upto = purge_point(call.member, &followers, archived).map_err(|_| {
+            unsafe_now("the entries that the member lacks are not backed up yet; try again later")
+        })?;
         tracing::info!(member = %call.member, upto, "purging the log to force a snapshot");
         inner.outgoing.give_up_log(upto);
         let purged = inner.raft.trigger().purge_log(upto).await;

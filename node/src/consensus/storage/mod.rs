@@ -4,6 +4,7 @@ mod checkpoints;
 pub(super) mod hang;
 pub(super) mod log;
 pub mod recent;
-pub(super) mod space;
+pub(crate) mod space;
 pub(super) mod state;
+pub(crate) mod unarchived;
 pub(super) mod upkeep;

@@ -15,7 +15,7 @@ use crate::{
     env::{Env, Fatal},
 };
 
-use super::{log::FlushedLog, space::Space, state::StateStore};
+use super::{log::FlushedLog, space::Space, state::StateStore, unarchived::Unarchived};
 
 /// How often the log's size is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
@@ -34,7 +34,7 @@ const IMAGE_PATIENCE: u64 = 16;
 /// Log is given up in no more than about so many parts.
 const PARTS: u64 = 16;
 
-/// Starts the two tasks.
+/// Starts checkpointing and purging. The result limits purging to archived entries.
 pub(crate) fn start(
     env: &Env,
     raft: &Raft,
@@ -43,7 +43,8 @@ pub(crate) fn start(
     outgoing: &Arc<Outgoing>,
     space: &Space,
     settings: &ConsensusSettings,
-) {
+) -> Unarchived {
+    let unarchived = Unarchived::default();
     let checkpoints =
         super::checkpoints::run(env.clone(), state.clone(), space.clone(), settings.clone());
     env.tasks.spawn("checkpoints", checkpoints);
@@ -54,9 +55,11 @@ pub(crate) fn start(
         log: log.clone(),
         outgoing: outgoing.clone(),
         space: space.clone(),
+        unarchived: unarchived.clone(),
         after_bytes: settings.snapshot_after_log_bytes,
     };
     env.tasks.spawn("purge", purge.run());
+    unarchived
 }
 
 struct Purge {
@@ -66,6 +69,7 @@ struct Purge {
     log: FlushedLog,
     outgoing: Arc<Outgoing>,
     space: Space,
+    unarchived: Unarchived,
     after_bytes: u64,
 }
 
@@ -77,7 +81,10 @@ impl Purge {
                 () = self.env.tasks.stopping() => return Ok(()),
             }
             let bytes = self.log.reader().stats().log_bytes;
-            if bytes < self.after_bytes || self.waits_for_image(bytes) {
+            if bytes < self.after_bytes
+                || self.waits_for_image(bytes)
+                || self.archived(bytes).is_none()
+            {
                 continue;
             }
             tokio::select! {
@@ -85,6 +92,15 @@ impl Purge {
                 () = self.env.tasks.stopping() => return Ok(()),
             }
         }
+    }
+
+    /// The last entry that the backup archive no longer needs; `None` if it needs them all.
+    fn archived(&self, log_bytes: u64) -> Option<u64> {
+        let keep_from = self
+            .unarchived
+            .keep_from(log_bytes, self.after_bytes, &self.space.disk());
+        let purged = self.log.reader().bounds().purged.map(|at| at.index);
+        keep_from.checked_sub(1).filter(|last| Some(*last) > purged)
     }
 
     /// Whether an image is on its way whose receiver will need this log.
@@ -151,6 +167,7 @@ impl Purge {
             false => announced.min(durable),
             true => announced,
         };
+        let announced = announced.min(self.archived(log.bytes));
         if self.waits_for_image(log.bytes) {
             return;
         }

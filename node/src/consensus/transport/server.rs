@@ -11,6 +11,7 @@ use std::{
 };
 
 use flower_api::limits;
+use flower_api::tls::Mode;
 use flower_store::{
     LogRecord,
     sabotage::{Break, is_broken},
@@ -38,6 +39,7 @@ use crate::{
         types::{WireVote, decode, encode, entry, log_id, position},
     },
     env::{Env, Fatal, Listener, Mono},
+    net::tls::Accepted,
 };
 
 use super::{
@@ -104,7 +106,7 @@ impl Server {
                     let server = self.clone();
                     self.env.tasks.spawn_brief("peer connection", async move {
                         tokio::select! {
-                            () = server.serve(stream, from) => {}
+                            () = server.accept(stream, from) => {}
                             () = server.env.tasks.stopping() => {}
                         }
                         drop(place);
@@ -115,6 +117,27 @@ impl Server {
                     self.env.sleep(ACCEPT_PAUSE).await;
                 }
             }
+        }
+    }
+
+    /// Applies the TLS mode. A plaintext connection ends when TLS becomes required.
+    async fn accept(&self, stream: Stream, from: SocketAddr) {
+        let Some(tls) = self.env.net.tls() else {
+            return self.serve(stream, from).await;
+        };
+        match tls.accept(stream, true).await {
+            Ok(Accepted::Encrypted(stream)) => self.serve(stream, from).await,
+            Ok(Accepted::Plaintext(_)) if tls.mode() >= Mode::Require => {
+                self.complain(
+                    from,
+                    "it connected in plaintext, but this node requires TLS",
+                );
+            }
+            Ok(Accepted::Plaintext(stream)) => tokio::select! {
+                () = self.serve(stream, from) => {}
+                () = tls.reaches(Mode::Require) => {}
+            },
+            Err(error) => self.complain(from, &error.to_string()),
         }
     }
 

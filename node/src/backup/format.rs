@@ -1,0 +1,206 @@
+//! The names and encodings of archived objects, as described in `docs/backup.md`.
+
+use std::io::{BufRead, BufReader, Read, Write};
+
+use anyhow::{Result, ensure};
+use flower_api::{
+    Revision,
+    backup::{Drill, Snapshot},
+    limits::{MIB, PEER_MESSAGE_BYTES},
+};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::value::RawValue;
+use sha2::{Digest, Sha256};
+
+const FORMAT: u32 = 1;
+/// A chunk is closed once it holds this much before compression.
+const CHUNK_BYTES: u64 = 4 * MIB;
+/// Bounds a chunk before and after compression. Its last frame can be the largest log entry.
+pub(super) const MAX_OBJECT_BYTES: u64 = 2 * CHUNK_BYTES + PEER_MESSAGE_BYTES;
+const ZSTD_LEVEL: i32 = 1;
+const ZSTD_MAX_WINDOW_LOG: u32 = 23;
+
+pub(super) const HEAD: &str = "head.json";
+pub(super) const MANIFESTS: &str = "snapshots";
+pub(super) const PARTS: &str = "parts";
+pub(super) const LOG: &str = "log";
+
+/// A state of the live group.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Point {
+    pub index: u64,
+    pub term: u64,
+    /// A time at which it was the latest state.
+    pub at_ms: u64,
+    pub revision: Revision,
+    pub checksum: String,
+}
+
+impl Point {
+    /// Orders points, and identifies the snapshot taken at one.
+    pub fn id(&self) -> Pair {
+        Pair(self.index, self.at_ms)
+    }
+}
+
+/// An unbroken range of archived log entries.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Run {
+    /// The index before its first entry.
+    pub after: u64,
+    pub end: Point,
+}
+
+/// Records how far the log is archived, so that a restore notices a missing last segment.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Head {
+    /// Oldest first.
+    pub runs: Vec<Run>,
+    pub drill: Option<Drill>,
+}
+
+impl Head {
+    pub fn end(&self) -> Option<&Point> {
+        self.runs.last().map(|run| &run.end)
+    }
+}
+
+/// Describes a snapshot. It is written after the parts, and deleted before them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Manifest {
+    pub name: Option<String>,
+    pub point: Point,
+    pub parts: u64,
+    /// Size of all parts.
+    pub bytes: u64,
+    /// Size of the keys and values in them.
+    pub stored_bytes: u64,
+}
+
+impl Manifest {
+    pub fn summary(&self) -> Snapshot {
+        Snapshot {
+            name: self.name.clone(),
+            at_ms: self.point.at_ms,
+            revision: self.point.revision,
+            bytes: self.bytes,
+        }
+    }
+}
+
+/// The numbers that start an object's name: a snapshot's index and time, or a log segment's first
+/// and last index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Pair(pub u64, pub u64);
+
+impl Pair {
+    pub fn parse(name: &str) -> Option<Self> {
+        let (first, second) = name.split_once('.')?.0.split_once('-')?;
+        Some(Self(first.parse().ok()?, second.parse().ok()?))
+    }
+
+    pub fn manifest(self) -> String {
+        format!("{:020}-{}.json", self.0, self.1)
+    }
+
+    pub fn part(self, number: u64) -> String {
+        format!("{:020}-{}.{number:06}.zst", self.0, self.1)
+    }
+
+    pub fn segment(self) -> String {
+        format!("{:020}-{:020}.zst", self.0, self.1)
+    }
+}
+
+#[derive(Serialize, Deserialize)]
+struct Envelope {
+    format: u32,
+    sha256: String,
+    body: Box<RawValue>,
+}
+
+/// A document from a newer release, which must not be treated as corrupt and replaced.
+#[derive(Debug, thiserror::Error)]
+#[error("the archive has format {0}, but this release supports only format {FORMAT}; upgrade it")]
+pub(super) struct UnknownFormat(u32);
+
+pub(super) fn encode(document: &impl Serialize) -> Result<Vec<u8>> {
+    let body = serde_json::value::to_raw_value(document)?;
+    Ok(serde_json::to_vec(&Envelope {
+        format: FORMAT,
+        sha256: hex::encode(Sha256::digest(body.get())),
+        body,
+    })?)
+}
+
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    let Envelope {
+        format,
+        sha256,
+        body,
+    } = serde_json::from_slice(bytes)?;
+    ensure!(format == FORMAT, UnknownFormat(format));
+    ensure!(
+        sha256 == hex::encode(Sha256::digest(body.get())),
+        "its checksum does not match"
+    );
+    Ok(serde_json::from_str(body.get())?)
+}
+
+/// Builds a chunk: a zstd stream of length-prefixed snapshot frames or log records.
+pub(super) struct ChunkWriter {
+    encoder: zstd::Encoder<'static, Vec<u8>>,
+    written: u64,
+}
+
+impl ChunkWriter {
+    pub fn new() -> Result<Self> {
+        let mut encoder = zstd::Encoder::new(Vec::new(), ZSTD_LEVEL)?;
+        encoder.include_checksum(true)?;
+        Ok(Self {
+            encoder,
+            written: 0,
+        })
+    }
+
+    pub fn push(&mut self, frame: &[u8]) -> Result<()> {
+        self.encoder
+            .write_all(&u32::try_from(frame.len())?.to_be_bytes())?;
+        self.written += frame.len() as u64;
+        Ok(self.encoder.write_all(frame)?)
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.written >= CHUNK_BYTES
+    }
+
+    /// The compressed chunk; `None` if it has no frames.
+    pub fn finish(self) -> Result<Option<Vec<u8>>> {
+        Ok((self.written > 0).then_some(self.encoder.finish()?))
+    }
+}
+
+/// Decompresses a chunk one frame at a time.
+pub(super) fn read_chunk(chunk: &[u8], mut visit: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
+    let mut decoder = zstd::Decoder::with_buffer(chunk)?;
+    decoder.window_log_max(ZSTD_MAX_WINDOW_LOG)?;
+    let mut reader = BufReader::new(decoder);
+    let (mut frame, mut total) = (Vec::new(), 0);
+    while !reader.fill_buf()?.is_empty() {
+        let mut prefix = [0; 4];
+        reader.read_exact(&mut prefix)?;
+        let length = u64::from(u32::from_be_bytes(prefix));
+        total += length + prefix.len() as u64;
+        ensure!(
+            total <= MAX_OBJECT_BYTES,
+            "it expands to more than {MAX_OBJECT_BYTES} bytes"
+        );
+        frame.clear();
+        reader.by_ref().take(length).read_to_end(&mut frame)?;
+        ensure!(frame.len() as u64 == length, "it is truncated");
+        visit(&frame)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,161 @@
+//! The backup state of one term as leader. Losing leadership cancels all its work.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, ensure};
+use flower_api::{
+    backup::{BackupStatus, Drill, Job, TakeBackup},
+    wire::{Problem, code},
+};
+use flower_engine::key::meta;
+use flower_store::StateView;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::{
+    Archive,
+    archiver::Cursor,
+    catalog::Catalog,
+    format::{Manifest, Point},
+    job::Tracker,
+};
+use crate::partition::write::prepare;
+
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
+/// On-demand requests that are remembered, whether waiting or finished.
+const MAX_REQUESTS: usize = 64;
+
+pub(super) struct Leader {
+    pub archive: Arc<Archive>,
+    term: u64,
+    pub state: Mutex<State>,
+    /// Held for a round of log archiving; `None` until the head has been read.
+    pub cursor: tokio::sync::Mutex<Option<Cursor>>,
+    /// Wakes the maintenance loop.
+    pub wake: Notify,
+}
+
+#[derive(Default)]
+pub(super) struct State {
+    /// What the store is known to hold.
+    pub catalog: Catalog,
+    pub manifests_read: bool,
+    pub drill: Option<Drill>,
+    /// When everything was last known to be recoverable, or else the start of the term.
+    pub caught_up_ms: u64,
+    pub requests: Vec<(TakeBackup, Tracker)>,
+    pub log_error: Option<String>,
+    pub maintenance_error: Option<String>,
+}
+
+impl Leader {
+    pub fn new(archive: &Arc<Archive>, term: u64) -> Self {
+        Self {
+            archive: archive.clone(),
+            term,
+            state: Mutex::new(State {
+                caught_up_ms: archive.env.clock.wall_ms(),
+                ..State::default()
+            }),
+            cursor: tokio::sync::Mutex::default(),
+            wake: Notify::new(),
+        }
+    }
+
+    /// Never returns.
+    pub async fn run(&self) {
+        while !self.archive.is_formed() {
+            self.archive.env.tick(Duration::from_millis(200)).await;
+        }
+        tokio::join!(self.keep_archiving(), self.keep_maintaining());
+    }
+
+    pub async fn flush(&self) {
+        if self.archive.is_formed() {
+            self.archive
+                .env
+                .within(FLUSH_TIMEOUT, self.archive_log(true))
+                .await;
+        }
+    }
+
+    pub fn status(&self) -> BackupStatus {
+        let state = self.state.lock();
+        let window = state.catalog.windows().pop();
+        let revision = self.archive.consensus.view().revision();
+        let unarchived_ms = match window {
+            Some(window) if window.latest_revision == revision => 0,
+            _ => self.now_ms().saturating_sub(state.caught_up_ms).max(1),
+        };
+        BackupStatus {
+            window,
+            last_snapshot: state.catalog.manifests.last().map(Manifest::summary),
+            last_drill: state.drill.clone(),
+            unarchived_ms: Some(unarchived_ms),
+            error: state.log_error.clone().or(state.maintenance_error.clone()),
+            ..BackupStatus::default()
+        }
+    }
+
+    pub fn request(&self, call: TakeBackup) -> Result<Job, Problem> {
+        let requests = &mut self.state.lock().requests;
+        if let Some(at) = requests.iter().position(|(known, _)| *known == call) {
+            if let Some(job) = requests[at].1.poll(self.archive.env.clock.mono()) {
+                return Ok(job);
+            }
+            requests.remove(at);
+        }
+        if requests.len() >= MAX_REQUESTS {
+            let Some(finished) = requests.iter().position(|(_, job)| !job.is_running()) else {
+                let why = format!("{MAX_REQUESTS} backups are already waiting; retry later");
+                return Err(Problem::new(429, code::OVERLOADED, "Overloaded", why).retryable());
+            };
+            requests.remove(finished);
+        }
+        requests.push((call, Tracker::default()));
+        self.wake.notify_one();
+        Ok(Job::default())
+    }
+
+    pub fn now_ms(&self) -> u64 {
+        self.archive.env.clock.wall_ms()
+    }
+
+    /// The latest state, after a quorum has confirmed that this node still leads. An isolated
+    /// leader therefore cannot claim that nothing has changed.
+    pub async fn current(&self) -> Result<(Point, Arc<StateView>)> {
+        let Archive { env, consensus, .. } = &*self.archive;
+        let now_ms = self.now_ms();
+        ensure!(
+            consensus
+                .still_leads(self.term, env.clock.mono() + QUORUM_TIMEOUT)
+                .await,
+            "backups are paused because the leader cannot reach a quorum"
+        );
+        let view = consensus.view();
+        let position = view.applied().context("the group has no data yet")?;
+        let point = Point {
+            index: position.index,
+            term: position.term,
+            at_ms: now_ms.max(prepare::number(&*view, meta::STAMP)?),
+            revision: view.revision(),
+            checksum: format!("{:032x}", view.checksum()),
+        };
+        Ok((point, view))
+    }
+
+    /// Records the outcome of recurring work, and logs only when it starts or stops failing.
+    pub fn record(&self, work: &str, slot: &mut Option<String>, result: &Result<()>) {
+        let error = result.as_ref().err().map(|error| format!("{error:#}"));
+        match (&slot, &error) {
+            (None, Some(error)) => tracing::warn!(error, "{work} failed; will retry"),
+            (Some(_), None) => tracing::info!("{work} resumed"),
+            _ => {}
+        }
+        if error.is_some() {
+            self.archive.disconnect();
+        }
+        *slot = error;
+    }
+}

@@ -1,0 +1,207 @@
+use flower_api::{
+    Revision,
+    backup::{Store, Target},
+};
+use flower_store::fuzz::{Depth, another_leaf, fuzz, json_depth};
+
+use super::{
+    Schedule,
+    catalog::{Catalog, chain},
+    format::{self, ChunkWriter, Head, Manifest, Pair, Point, Run},
+    store::Folder,
+};
+
+fn point(index: u64) -> Point {
+    Point {
+        index,
+        term: 1,
+        at_ms: index * 1_000,
+        revision: Revision(index * 10),
+        checksum: String::new(),
+    }
+}
+
+/// The log is archived from 5 to 30 and from 40 to 60.
+fn catalog(snapshots: &[u64]) -> Catalog {
+    let manifest = |index: &u64| Manifest {
+        name: None,
+        point: point(*index),
+        parts: 1,
+        bytes: 1,
+        stored_bytes: 1,
+    };
+    let run = |after, end| Run {
+        after,
+        end: point(end),
+    };
+    Catalog {
+        head: Head {
+            runs: vec![run(5, 30), run(40, 60)],
+            drill: None,
+        },
+        manifests: snapshots.iter().map(manifest).collect(),
+        damage: Vec::new(),
+    }
+}
+
+#[test]
+fn a_target_must_lie_between_a_snapshot_and_the_next_gap() {
+    let catalog = catalog(&[10, 20, 35, 50]);
+    let windows = catalog.windows().into_iter();
+    let windows: Vec<_> = windows.map(|w| (w.earliest_ms, w.latest_ms)).collect();
+    assert_eq!(
+        windows,
+        [(10_000, 30_000), (35_000, 35_000), (50_000, 60_000)]
+    );
+    for (target, expected) in [
+        (Target::Latest, Some((50, 60))),
+        (Target::TimeMs(9_999), None),
+        (Target::TimeMs(19_999), Some((10, 20))),
+        (Target::TimeMs(30_000), Some((20, 30))),
+        (Target::TimeMs(30_001), None),
+        (Target::TimeMs(45_000), None),
+        (Target::TimeMs(60_001), None),
+        (Target::Revision(Revision(200)), Some((20, 20))),
+        (Target::Revision(Revision(350)), Some((35, 35))),
+        (Target::Revision(Revision(351)), None),
+        (Target::Revision(Revision(600)), Some((50, 60))),
+    ] {
+        let chosen = catalog
+            .choose(target)
+            .map(|(from, to)| (from.point.index, to.index));
+        assert_eq!(chosen, expected, "{target:?}");
+    }
+}
+
+#[test]
+fn a_gap_calls_for_a_snapshot() {
+    assert!(catalog(&[]).needs_snapshot());
+    assert!(catalog(&[39]).needs_snapshot());
+    assert!(!catalog(&[40]).needs_snapshot());
+}
+
+#[test]
+fn retention_keeps_the_newest_snapshot_before_the_cutoff() {
+    let kept = |cutoff_ms| {
+        catalog(&[10, 20, 50])
+            .oldest_needed(cutoff_ms)
+            .map(|id| id.0)
+    };
+    assert_eq!(
+        [9_000, 49_000, 99_000].map(kept),
+        [None, Some(20), Some(50)]
+    );
+}
+
+#[test]
+fn segments_may_overlap_but_not_skip() {
+    let all = [(7, 12), (1, 4), (3, 8), (5, 6), (13, 13), (15, 20)];
+    let picked = chain(all.map(|(first, last)| (Pair(first, last), 0)).into(), 4);
+    assert_eq!(
+        picked,
+        [(Pair(3, 8), 0), (Pair(7, 12), 0), (Pair(13, 13), 0)]
+    );
+}
+
+#[test]
+fn a_schedule_is_due_once_per_occurrence() {
+    const TWO: u64 = 2 * 3_600_000;
+    let daily: Schedule = "0 2 * * *".parse().unwrap();
+    assert!(daily.is_due(None, 0) && daily.is_due(Some(0), TWO));
+    assert!(!daily.is_due(Some(0), TWO - 1) && !daily.is_due(Some(TWO + 5), 12 * TWO));
+    for bad in ["", "daily", "61 * * * *", "0 0 30 2 *"] {
+        assert!(bad.parse::<Schedule>().is_err(), "{bad}");
+    }
+}
+
+#[test]
+fn no_client_is_built_without_explicit_credentials() {
+    let dir = tempfile::tempdir().unwrap();
+    let google = r#"{"private_key":"","private_key_id":"","client_email":"","disable_oauth":true}"#;
+    for (url, files, value) in [
+        (
+            "s3://b/p",
+            &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"][..],
+            "\u{feff}test\r\n",
+        ),
+        (
+            "az://b/p",
+            &["AZURE_STORAGE_ACCOUNT_NAME", "AZURE_STORAGE_ACCOUNT_KEY"],
+            "test",
+        ),
+        ("gs://b/p", &["GOOGLE_SERVICE_ACCOUNT_KEY"], google),
+    ] {
+        let mut store = Store {
+            url: url.into(),
+            endpoint: Some("http://127.0.0.1:1".into()),
+            ..Store::default()
+        };
+        let error = |store: &Store| Folder::open(store).err().map(|e| e.to_string());
+        assert!(error(&store).unwrap().contains("needs credentials"));
+        store.credentials_dir = Some(dir.path().display().to_string());
+        for file in files {
+            assert!(error(&store).unwrap().contains(file));
+            std::fs::write(dir.path().join(file), value).unwrap();
+        }
+        assert_eq!(error(&store), None);
+    }
+}
+
+#[test]
+fn fuzz_documents() {
+    let Catalog {
+        head, manifests, ..
+    } = catalog(&[10]);
+    let document = (head, manifests);
+    let valid = [format::encode(&document).unwrap()];
+    let mend = |bytes: &mut Vec<u8>| another_leaf(&valid, bytes);
+    let tally = fuzz(1, &valid, 2_000, mend, |bytes| {
+        let decoded = format::decode::<(Head, Vec<Manifest>)>(bytes);
+        assert!(decoded.iter().all(|decoded| *decoded == document));
+        json_depth(bytes, &decoded)
+    });
+    tally.must_be_deep();
+}
+
+#[test]
+fn fuzz_chunks() {
+    let mut writer = ChunkWriter::new().unwrap();
+    for length in [1, 20, 300] {
+        writer.push(&vec![7; length]).unwrap();
+    }
+    let chunk = writer.finish().unwrap().unwrap();
+    let plain = zstd::decode_all(&chunk[..]).unwrap();
+    // Compressing damaged frames again takes them past zstd's checksum.
+    let mend = |bytes: &mut Vec<u8>| {
+        let damaged = [&plain[..bytes.len() % plain.len()], bytes].concat();
+        *bytes = zstd::bulk::compress(&damaged, 1).unwrap();
+    };
+    let tally = fuzz(2, &[chunk], 2_000, mend, |bytes| {
+        let mut depth = Depth::Header;
+        let read = format::read_chunk(bytes, |_| {
+            depth = Depth::Body;
+            Ok(())
+        });
+        read.map_or(depth, |()| Depth::Whole)
+    });
+    tally.must_be_deep();
+}
+
+#[test]
+fn fuzz_names() {
+    let id = Pair(7, u64::MAX);
+    let valid = [id.manifest(), id.part(3), id.segment()].map(String::into_bytes);
+    let tally = fuzz(
+        3,
+        &valid,
+        2_000,
+        |bytes| bytes.retain(u8::is_ascii_graphic),
+        |bytes| {
+            Pair::parse(&String::from_utf8_lossy(bytes)).map_or(Depth::Header, |pair| {
+                assert_eq!(Pair::parse(&pair.segment()), Some(pair));
+                Depth::Whole
+            })
+        },
+    );
+    tally.must_be_deep();
+}

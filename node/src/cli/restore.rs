@@ -1,0 +1,193 @@
+//! `flower restore`: builds a data directory from an archive, without a running node.
+
+use std::{fs::DirBuilder, os::unix::fs::DirBuilderExt, path::PathBuf, sync::Arc};
+
+use anyhow::{Result, anyhow, bail, ensure};
+use clap::Args;
+use flower_api::{
+    ClusterId, GroupId, MemberId, Revision,
+    backup::{Restored, Store, Target},
+    limits::MIB,
+};
+use flower_store::{DataDir, DirSettings, FileName, Opened, RealDisk};
+use serde::Serialize;
+
+use super::{Failure, Output, print, progress, serve::Signals};
+use crate::{
+    backup::{catalog, download::Plan, store::Folder},
+    consensus::{Detached, Founder},
+    env::Env,
+};
+
+/// No node has this address, so the first start forks the directory to the node's own.
+const UNKNOWN_ADDRESS: &str = "0.0.0.0:0";
+
+#[derive(Debug, Args)]
+pub(super) struct StoreArgs {
+    /// The archive: s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///PATH.
+    #[arg(long, value_name = "URL")]
+    from: String,
+    /// Endpoint of the store, if it is not the provider's public one.
+    #[arg(long, value_name = "URL")]
+    endpoint: Option<String>,
+    /// S3 region; by default us-east-1.
+    #[arg(long)]
+    region: Option<String>,
+    /// Directory with one file per credential, such as AWS_ACCESS_KEY_ID.
+    #[arg(long, value_name = "DIR")]
+    credentials_dir: Option<String>,
+    /// Allow credentials from the environment and the cloud's metadata service.
+    #[arg(long)]
+    workload_identity: bool,
+}
+
+impl StoreArgs {
+    pub fn open(&self) -> Result<Folder> {
+        Folder::open(&Store {
+            url: self.from.clone(),
+            endpoint: self.endpoint.clone(),
+            region: self.region.clone(),
+            credentials_dir: self.credentials_dir.clone(),
+            workload_identity: self.workload_identity,
+        })
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct RestoreArgs {
+    #[command(flatten)]
+    store: StoreArgs,
+    /// New data directory; created if missing.
+    #[arg(long, value_name = "DIR")]
+    data: PathBuf,
+    /// Id of the cluster to restore; required if the archive holds several.
+    #[arg(long, value_name = "ID")]
+    source: Option<String>,
+    /// Group to restore; required if the cluster has several.
+    #[arg(long, value_name = "NUMBER")]
+    group: Option<u32>,
+    /// Restore the state at this time, such as 2026-03-01T09:30:00Z.
+    #[arg(long, value_parser = parse_time, conflicts_with = "revision")]
+    time: Option<u64>,
+    /// Restore the last state at or before this revision.
+    #[arg(long, value_name = "NUMBER")]
+    revision: Option<u64>,
+    /// Peer address of the new node; by default the one that it first starts with.
+    #[arg(long, value_name = "HOST:PORT")]
+    advertise: Option<String>,
+    /// Id of the new cluster, which all its groups must share; random by default.
+    #[arg(long, value_name = "ID", requires = "advertise")]
+    cluster: Option<String>,
+}
+
+fn parse_time(text: &str) -> Result<u64, &'static str> {
+    let time = text.trim().parse::<jiff::Timestamp>().ok();
+    time.and_then(|time| time.as_millisecond().try_into().ok())
+        .ok_or("expected a date and time with a UTC offset, such as 2026-03-01T09:30:00Z")
+}
+
+#[derive(Serialize)]
+struct Outcome {
+    #[serde(flatten)]
+    restored: Restored,
+    group: GroupId,
+    /// Absent if the node chooses it at its first start.
+    cluster: Option<ClusterId>,
+}
+
+pub(super) async fn restore(args: RestoreArgs, output: Output) -> Result<(), Failure> {
+    let failed = |error| Failure::here(format!("nothing was restored: {error:#}"));
+    let outcome = run(&args).await.map_err(failed)?;
+    if output == Output::Json {
+        return print::json(&outcome);
+    }
+    let (restored, data) = (outcome.restored, args.data.display());
+    print::line(format!(
+        "Restored revision {} of cluster {}.\nStart it with: flower serve --data {data} --group {}",
+        restored.revision.0, restored.source, outcome.group.0
+    ));
+    Ok(())
+}
+
+async fn run(args: &RestoreArgs) -> Result<Outcome> {
+    let random = || uuid::Uuid::new_v4().to_string();
+    let cluster = ClusterId(args.cluster.clone().unwrap_or_else(random));
+    let (plan, group) = progress::showing("Reading the archive", plan(args, &cluster)).await?;
+    // `RealDisk::open` reports any failure.
+    let _ = DirBuilder::new()
+        .recursive(true)
+        .mode(0o770)
+        .create(&args.data);
+    let env = Env::real(Arc::new(RealDisk::open(&args.data)?))?;
+    ensure!(
+        env.disk.list()?.is_empty(),
+        "{} already holds a node's files; choose a new directory",
+        args.data.display()
+    );
+    let mut signals = Signals::new()?;
+    let built = tokio::select! {
+        built = build(&env, args, &plan, &cluster, group) => built,
+        signal = signals.next() => Err(anyhow!("interrupted by {signal}")),
+    };
+    if built.is_err() {
+        for file in FileName::ALL {
+            let _ = env.disk.remove(file);
+        }
+    }
+    Ok(Outcome {
+        restored: built?,
+        group,
+        cluster: args.advertise.is_some().then_some(cluster),
+    })
+}
+
+async fn plan(args: &RestoreArgs, cluster: &ClusterId) -> Result<(Plan, GroupId)> {
+    let (root, source) = (args.store.open()?, args.source.clone().map(ClusterId));
+    let source = catalog::find_source(&root, source.as_ref(), cluster).await?;
+    let groups = catalog::groups(&root, &source).await?.len();
+    ensure!(
+        groups <= 1 || args.group.is_some(),
+        "the source has {groups} groups; restore each with --group and the same --cluster"
+    );
+    let group = GroupId(args.group.unwrap_or(0));
+    let revision = args.revision.map(Revision).map(Target::Revision);
+    let target = args
+        .time
+        .map(Target::TimeMs)
+        .or(revision)
+        .unwrap_or_default();
+    Ok((Plan::new(&root, source, group, target).await?, group))
+}
+
+async fn build(
+    env: &Env,
+    args: &RestoreArgs,
+    plan: &Plan,
+    cluster: &ClusterId,
+    group: GroupId,
+) -> Result<Restored> {
+    let founder = Founder {
+        member: MemberId(rand::random()),
+        address: args
+            .advertise
+            .as_deref()
+            .unwrap_or(UNKNOWN_ADDRESS)
+            .to_owned(),
+        formed: true,
+    };
+    let settings = DirSettings {
+        log_cache_bytes: MIB,
+        log_tail_bytes: MIB,
+        page_cache_bytes: MIB,
+        value_cache_bytes: MIB,
+        group,
+    };
+    let Opened::Fresh(mut open) = DataDir::open(env.disk.clone(), &settings, founder.member)?
+    else {
+        bail!("cannot initialize {}", args.data.display());
+    };
+    let bar = progress::bytes("Restoring", plan.total_bytes());
+    let ((state, ()), restored) = plan.download(env, (), &|bytes| bar.inc(bytes)).await?;
+    Detached::new(state, &founder, env.clock.wall_ms())?.install_offline(&mut open, cluster)?;
+    Ok(restored)
+}
