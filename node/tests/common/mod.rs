@@ -15,7 +15,10 @@ use flower_api::{
     admin::{AdminApi, Endpoint, Fence},
     report::Report,
 };
-use flower_node::admin_client::AdminClient;
+use flower_node::{
+    admin_client::AdminClient,
+    client::{Connector, TlsArgs},
+};
 use serde_json::Value;
 
 /// Long enough for a busy machine; a test that waits this long has failed.
@@ -165,6 +168,8 @@ pub struct Node {
     pub admin_token: Option<String>,
     /// Another executable to use from the next restart.
     pub program: Option<PathBuf>,
+    /// If set, its URLs are https and are verified with this CA file.
+    pub ca_file: Option<PathBuf>,
     /// The loopback address, as written in a URL.
     host: &'static str,
     dir: PathBuf,
@@ -197,6 +202,7 @@ impl Node {
             dir: dir.join(name),
             process: None,
             program: None,
+            ca_file: None,
         };
         node.restart(more);
         node
@@ -238,19 +244,36 @@ impl Node {
         self.process = Some(Process(command.spawn().unwrap()));
     }
 
+    fn scheme(&self) -> &str {
+        self.ca_file.as_ref().map_or("http", |_| "https")
+    }
+
+    pub fn connector(&self) -> Connector {
+        let args = TlsArgs {
+            ca_file: self.ca_file.clone(),
+            ..TlsArgs::default()
+        };
+        args.connector().unwrap()
+    }
+
     pub fn client(&self) -> String {
-        format!("http://{}:{}", self.host, self.base)
+        format!("{}://{}:{}", self.scheme(), self.host, self.base)
     }
     pub fn peer(&self) -> String {
         format!("{}:{}", self.host, self.base + 1)
     }
     pub fn admin(&self) -> Endpoint {
-        Endpoint(format!("http://{}:{}", self.host, self.base + 2))
+        Endpoint(format!(
+            "{}://{}:{}",
+            self.scheme(),
+            self.host,
+            self.base + 2
+        ))
     }
 
     /// What calls its admin API.
     pub fn admin_client(&self) -> AdminClient {
-        AdminClient::new(self.admin_token.clone())
+        AdminClient::with_connector(self.admin_token.clone(), self.connector())
     }
 
     /// SIGKILL.

@@ -1,0 +1,510 @@
+//! Backups, restores and their failures.
+
+use std::{fs, net::TcpListener, path::PathBuf, sync::atomic::Ordering::SeqCst};
+
+use flower_api::{
+    ClusterId, GroupId,
+    admin::{AdminApi, Bootstrap, Fence},
+    backup::{BackupStatus, Job, Phase, Restore, Store, TakeBackup, Target},
+    report::{Lifecycle, Report},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    call,
+    common::{
+        self, Node, eventually, fence,
+        group::{form, join, leader, leads, wait},
+    },
+    fails,
+    s3::{S3, SECRET, URL},
+};
+
+const APP: &str = include_str!("app.js");
+
+struct Fixture {
+    s3: S3,
+    dir: tempfile::TempDir,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        Self {
+            s3: S3::start(dir.path()),
+            dir,
+        }
+    }
+
+    fn settings(&self) -> Vec<&str> {
+        [
+            ["--backup-url", URL],
+            ["--backup-endpoint", &self.s3.endpoint],
+            ["--backup-credentials-dir", &self.s3.credentials],
+            ["--backup-interval-ms", "200"],
+            ["--backup-schedule", "0 0 29 2 *"],
+            ["--snapshot-after-log-bytes", "1Mi"],
+        ]
+        .concat()
+    }
+
+    /// A group that has uploaded its first snapshot.
+    fn group(&self, names: &[&str], more: &[&str]) -> Vec<Node> {
+        let settings = [&self.settings(), more].concat();
+        let start = |name: &&str| Node::start(self.dir.path(), name, &settings);
+        let nodes: Vec<Node> = names.iter().map(start).collect();
+        form(&nodes, APP);
+        archived(&nodes[leader(&nodes, &Vec::from_iter(0..nodes.len()))]);
+        nodes
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.dir.path().join(name).display().to_string()
+    }
+
+    fn with_store<'a>(&'a self, command: &[&'a str], more: &[&'a str]) -> Vec<&'a str> {
+        let S3 {
+            endpoint,
+            credentials,
+            ..
+        } = &self.s3;
+        let store = [
+            "--from",
+            URL,
+            "--endpoint",
+            endpoint,
+            "--credentials-dir",
+            credentials,
+        ];
+        [command, &store, more].concat()
+    }
+
+    fn restore(&self, name: &str, more: &[&str]) -> Value {
+        common::json(&self.with_store(&["restore", "--data", &self.path(name)], more))
+    }
+
+    fn restore_fails(&self, more: &[&str], reason: &str) {
+        let data = self.path("failed");
+        fails(
+            &self.with_store(&["restore", "--data", &data], more),
+            reason,
+        );
+        for file in fs::read_dir(data).into_iter().flatten() {
+            assert_eq!(file.unwrap().file_name(), "flower.lock");
+        }
+    }
+
+    fn objects(&self, kind: &str) -> Vec<PathBuf> {
+        let files = fs::read_dir(self.s3.objects.join("test/g0/r0").join(kind)).unwrap();
+        let mut paths: Vec<_> = files.map(|file| file.unwrap().path()).collect();
+        paths.sort();
+        paths
+    }
+}
+
+fn status(node: &Node, what: &str, fits: impl Fn(&BackupStatus) -> bool) -> BackupStatus {
+    node.report(what, |report| fits(report.backup.as_ref().unwrap()))
+        .backup
+        .unwrap()
+}
+
+fn archived(node: &Node) -> Report {
+    node.report("everything is archived", |report| {
+        let status = report.backup.as_ref().unwrap();
+        status.unarchived_ms == Some(0) && status.error.is_none()
+    })
+}
+
+/// Adds a row and a timer, and returns the row's id.
+fn add(node: &Node, key: Option<&str>) -> Value {
+    call(node, "m/add", &json!({}), key)
+}
+
+fn count(node: &Node) -> Value {
+    node.report("it is ready", |report| report.ready);
+    call(node, "q/count", &json!({}), None)
+}
+
+/// Writes about `mib` MiB of rows.
+fn fill(node: &Node, mib: u64) {
+    for _ in 0..4 * mib {
+        call(node, "m/fill", &json!({}), None);
+    }
+}
+
+fn time(ms: u64) -> String {
+    jiff::Timestamp::from_millisecond(ms as i64)
+        .unwrap()
+        .to_string()
+}
+
+fn finished(poll: impl Fn() -> Job) -> Job {
+    eventually("the job ends", || {
+        Some(poll()).filter(|job| job.phase != Phase::Running)
+    })
+}
+
+#[test]
+fn restores_to_just_before_a_bad_mutation_without_touching_the_source() {
+    let fixture = Fixture::new();
+    let mut source = fixture.group(&["a"], &[]).remove(0);
+    let key = uuid::Uuid::now_v7().to_string();
+    let first = add(&source, Some(&key));
+    add(&source, None);
+    let good = archived(&source);
+    let window = good.backup.unwrap().window.unwrap();
+    status(&source, "an idle window grows", |s| {
+        s.window != Some(window)
+    });
+    call(&source, "m/wipe", &json!({}), None);
+    let lost = add(&source, None);
+    let last = leads(&source);
+    assert_eq!(source.stop(), Some(0));
+    let source_port = TcpListener::bind(source.peer()).unwrap();
+    let writes = fixture.s3.controls.writes.load(SeqCst);
+
+    assert_eq!(
+        fixture.restore("latest", &[])["stateChecksum"],
+        last.state_checksum
+    );
+    let revision = good.positions.revision.0.to_string();
+    for (name, target) in [
+        ("b", ["--revision", &revision]),
+        ("c", ["--time", &time(window.latest_ms)]),
+    ] {
+        assert_eq!(
+            fixture.restore(name, &target)["stateChecksum"],
+            good.state_checksum
+        );
+    }
+    let restored = Node::start(fixture.dir.path(), "c", &[]);
+    assert_eq!(count(&restored), 2);
+    assert_eq!(add(&restored, Some(&key)), first, "the receipt is restored");
+    let timers = common::json(&["timers", "--admin-url", &restored.admin().0]);
+    assert_eq!(timers[0]["pending"], 2, "{timers}");
+    assert!(
+        add(&restored, None).as_str() > lost.as_str(),
+        "ids are not reused"
+    );
+    assert_ne!(leads(&restored).identity.cluster, last.identity.cluster);
+    let identity = fs::read_to_string(fixture.path("c/identity.json")).unwrap();
+    assert!(
+        identity.contains(r#""format": 2"#),
+        "the feature level is restored"
+    );
+    fails(
+        &["backup", "--admin-url", &restored.admin().0],
+        "FLOWER_BACKUP_URL",
+    );
+
+    assert_eq!(fixture.s3.controls.writes.load(SeqCst), writes);
+    source_port.set_nonblocking(true).unwrap();
+    assert!(source_port.accept().is_err());
+}
+
+#[test]
+fn damage_and_bad_requests_give_a_reason_and_no_database() {
+    let fixture = Fixture::new();
+    let mut source = fixture
+        .group(&["a"], &["--backup-drill-schedule", "* * * * * *"])
+        .remove(0);
+    for _ in 0..3 {
+        add(&source, None);
+        archived(&source);
+    }
+    let drill = common::json(&["backup", "verify", "--admin-url", &source.admin().0]);
+    assert_eq!(
+        drill["restored"]["stateChecksum"],
+        leads(&source).state_checksum
+    );
+    let part = fixture.objects("parts").remove(0);
+    let drill_failed = |s: &BackupStatus| s.last_drill.as_ref().unwrap().error.is_some();
+    fs::rename(&part, fixture.path("part")).unwrap();
+    status(&source, "a scheduled drill fails", drill_failed);
+    fs::rename(fixture.path("part"), &part).unwrap();
+    status(&source, "a scheduled drill passes", |s| !drill_failed(s));
+    source.stop();
+
+    let (mut log, manifest) = (
+        fixture.objects("log"),
+        fixture.objects("snapshots").remove(0),
+    );
+    for (object, missing) in [
+        (part, "is missing"),
+        (log.pop().unwrap(), "is missing"),
+        (log.pop().unwrap(), "is missing"),
+        (
+            fixture.s3.objects.join("test/g0/r0/head.json"),
+            "is missing",
+        ),
+        (manifest, "no snapshot"),
+    ] {
+        let intact = fs::read(&object).unwrap();
+        let mut flipped = intact.clone();
+        flipped[intact.len() - 3] ^= 1;
+        for damaged in [&flipped[..], &intact[..intact.len() / 2]] {
+            fs::write(&object, damaged).unwrap();
+            fixture.restore_fails(
+                &[],
+                &format!("{} is corrupt", object.file_name().unwrap().display()),
+            );
+        }
+        fs::remove_file(&object).unwrap();
+        fixture.restore_fails(&[], missing);
+        fs::write(&object, intact).unwrap();
+    }
+    for (args, reason) in [
+        (
+            ["--time", "2001-01-01T00:00:00Z"],
+            "outside the recoverable window",
+        ),
+        (
+            ["--time", "2999-01-01 00:00+02:00"],
+            "outside the recoverable window",
+        ),
+        (["--time", "2026-01-01 00:00"], "with a UTC offset"),
+        (["--revision", "99999"], "outside the recoverable window"),
+        (
+            ["--source", "other"],
+            "no snapshot of group 0 of cluster other",
+        ),
+    ] {
+        fixture.restore_fails(&args, reason);
+    }
+    fails(
+        &fixture.with_store(&["restore", "--data", &fixture.path("a")], &[]),
+        "already holds",
+    );
+    fs::write(fixture.path("AWS_SECRET_ACCESS_KEY"), "wrong").unwrap();
+    fixture.restore_fails(&[], "check the credentials");
+
+    source.restart(&fixture.settings());
+    status(&source, "access is denied", |s| s.error.is_some());
+    add(&source, None);
+    fs::write(fixture.path("AWS_SECRET_ACCESS_KEY"), SECRET).unwrap();
+    let live = archived(&source).state_checksum;
+    assert_eq!(fixture.restore("failed", &[])["stateChecksum"], live);
+}
+
+#[test]
+fn a_new_leader_completes_the_upload_and_the_log() {
+    let fixture = Fixture::new();
+    let mut nodes = fixture.group(&["a", "b", "c"], &[]);
+    let old = leader(&nodes, &[0, 1, 2]);
+    let window = |report: Report| report.backup.unwrap().window.unwrap().earliest_ms;
+    let earliest = window(archived(&nodes[old]));
+    let controls = &fixture.s3.controls;
+    controls.stall_manifest.store(true, SeqCst);
+    let request = TakeBackup {
+        name: "manual".into(),
+        verify: false,
+    };
+    wait(
+        nodes[old]
+            .admin_client()
+            .backup(&nodes[old].admin(), &request),
+    )
+    .unwrap();
+    eventually("the upload stalls", || {
+        (!controls.stall_manifest.load(SeqCst)).then_some(())
+    });
+    // Followers would normally purge this much.
+    controls.down.store(true, SeqCst);
+    fill(&nodes[old], 6);
+    nodes.remove(old).kill();
+    controls.down.store(false, SeqCst);
+
+    let new = leader(&nodes, &[0, 1]);
+    let live = archived(&nodes[new]);
+    assert_eq!(
+        fixture.restore("restored", &[])["stateChecksum"],
+        live.state_checksum
+    );
+    assert_eq!(window(live), earliest, "the window has no gap");
+    let follower = nodes[1 - new].admin().0;
+    let create = || common::json(&["backup", "--name", "manual", "--admin-url", &follower]);
+    assert_eq!(create()["snapshot"], create()["snapshot"]);
+    let shown = common::json(&["backup", "status", "--admin-url", &follower]);
+    assert_eq!(shown["lastSnapshot"]["name"], "manual");
+    // The first snapshot has one part, and the named one has two.
+    eventually("orphaned parts go", || {
+        (fixture.objects("parts").len() == 3).then_some(())
+    });
+    nodes[1 - new].report("the follower purges", |r| r.positions.purged > 10);
+}
+
+#[test]
+fn an_outage_stops_no_write_and_bounds_the_log() {
+    let fixture = Fixture::new();
+    let node = fixture.group(&["a"], &[]).remove(0);
+    let before = archived(&node);
+    fixture.s3.controls.down.store(true, SeqCst);
+    fill(&node, 36);
+    let failing = status(&node, "the outage shows", |s| s.error.is_some());
+    assert!(failing.unarchived_ms > Some(0));
+    fails(&["backup", "--admin-url", &node.admin().0], "backup store");
+    node.report("the log is purged", |r| {
+        r.positions.purged > before.positions.applied
+    });
+    fixture.s3.controls.down.store(false, SeqCst);
+
+    let after = archived(&node);
+    let listed = common::json(&fixture.with_store(&["backup", "list"], &[]));
+    assert_eq!(
+        listed[0]["windows"].as_array().unwrap().len(),
+        2,
+        "{listed}"
+    );
+    assert_eq!(
+        fixture.restore("after", &[])["stateChecksum"],
+        after.state_checksum
+    );
+    let revision = before.positions.revision.0;
+    let restored = fixture.restore("before", &["--revision", &revision.to_string()]);
+    assert_eq!(restored["stateChecksum"], before.state_checksum);
+    fixture.restore_fails(&["--revision", &(revision + 1).to_string()], "outside");
+}
+
+#[test]
+fn an_empty_node_restores_and_grows_and_prunes_only_its_own_archive() {
+    let fixture = Fixture::new();
+    let mut source = fixture.group(&["a"], &[]).remove(0);
+    let owner = |uid: &str, report: &Report| Fence {
+        uid: uid.into(),
+        ..fence(report)
+    };
+    wait(
+        source
+            .admin_client()
+            .formed(&source.admin(), &owner("old", &leads(&source))),
+    )
+    .unwrap();
+    add(&source, None);
+    archived(&source);
+    source.stop();
+    let source_objects = || ["snapshots", "parts", "log"].map(|kind| fixture.objects(kind));
+    let before = source_objects();
+
+    let settings = [fixture.settings(), vec!["--backup-retention-ms", "1000"]].concat();
+    let mut nodes = ["x", "y"].map(|name| Node::start(fixture.dir.path(), name, &settings));
+    let empty = nodes[0].report("it responds", |_| true);
+    let mut request = Restore {
+        bootstrap: Bootstrap {
+            fence: owner("new", &empty),
+            cluster: ClusterId("test2".into()),
+            group: GroupId(0),
+            member: empty.identity.member.unwrap(),
+            address: nodes[0].peer(),
+            size: 2,
+        },
+        store: Store {
+            url: URL.into(),
+            endpoint: Some(fixture.s3.endpoint.clone()),
+            credentials_dir: Some(fixture.s3.credentials.clone()),
+            ..Store::default()
+        },
+        source: None,
+        target: Target::TimeMs(1),
+        groups: 1,
+    };
+    let (client, at) = (nodes[0].admin_client(), nodes[0].admin());
+    let restore = |request: &Restore| finished(|| wait(client.restore(&at, request)).unwrap());
+    assert!(restore(&request).error.unwrap().contains("outside"));
+    assert_eq!(
+        wait(client.identity(&at)).unwrap().lifecycle,
+        Lifecycle::Uninitialized
+    );
+    request.target = Target::Latest;
+    assert_eq!(restore(&request).error, None);
+    assert!(!leads(&nodes[0]).formed);
+    join(&nodes[0], &nodes[1]);
+    wait(client.formed(&at, &owner("new", &leads(&nodes[0])))).unwrap();
+    add(&nodes[1], None);
+    nodes[0].kill();
+    nodes[0].restart(&settings);
+    assert_eq!(count(&nodes[0]), 2);
+    assert_eq!(
+        wait(client.restore(&at, &request)).unwrap_err().code(),
+        Some("already-initialized")
+    );
+
+    let node = &nodes[leader(&nodes, &[0, 1])];
+    archived(node);
+    add(node, None);
+    common::json(&["backup", "--admin-url", &node.admin().0]);
+    let own = fixture.s3.objects.join("test2/g0/r0");
+    let files = |kind| fs::read_dir(own.join(kind)).map_or(0, Iterator::count);
+    eventually("old objects expire", || {
+        (["snapshots", "parts", "log"].map(files) == [1, 1, 0]).then_some(())
+    });
+    assert_eq!(source_objects(), before);
+    fixture.restore_fails(&[], "several clusters");
+}
+
+#[test]
+fn scheduled_snapshots_go_to_a_directory_and_a_rolled_back_volume_cannot_overwrite_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name);
+    let url = format!("file://{}", path("the archive").display());
+    let settings = [
+        "--backup-url",
+        &url,
+        "--backup-interval-ms",
+        "200",
+        "--backup-schedule",
+        "* * * * * *",
+    ];
+    let mut nodes = [Node::start(dir.path(), "a", &settings)];
+    form(&nodes, APP);
+    let [node] = &mut nodes;
+    let first = archived(node).backup.unwrap().last_snapshot;
+    status(node, "another snapshot is taken", |s| {
+        s.last_snapshot != first
+    });
+    node.stop();
+    fs::create_dir(path("old")).unwrap();
+    for file in fs::read_dir(path("a")).unwrap().flatten() {
+        fs::copy(file.path(), path("old").join(file.file_name())).unwrap();
+    }
+    node.restart(&settings);
+    assert_eq!(count(node), 0);
+    for _ in 0..5 {
+        add(node, None);
+    }
+    let live = archived(node).state_checksum;
+    node.stop();
+    fs::remove_dir_all(path("a")).unwrap();
+    fs::rename(path("old"), path("a")).unwrap();
+    node.restart(&settings);
+    status(node, "it refuses", |s| {
+        s.error
+            .as_ref()
+            .is_some_and(|why| why.contains("rolled back"))
+    });
+    for _ in 0..10 {
+        add(node, None);
+    }
+    fails(&["backup", "--admin-url", &node.admin().0], "rolled back");
+    node.stop();
+
+    fs::remove_dir_all(path("a")).unwrap();
+    let data = path("a").display().to_string();
+    let restored = common::json(&[
+        "restore",
+        "--from",
+        &url,
+        "--data",
+        &data,
+        "--advertise",
+        &node.peer(),
+        "--cluster",
+        "new",
+    ]);
+    assert_eq!(restored["stateChecksum"], live);
+    node.restart(&settings);
+    assert_eq!(count(node), 5);
+    assert_eq!(
+        archived(node).identity.cluster,
+        Some(ClusterId("new".into()))
+    );
+}

@@ -1,0 +1,35 @@
+//! Backups and TLS, with node processes and an S3 server on loopback.
+
+mod backup;
+#[path = "../common/mod.rs"]
+mod common;
+mod s3;
+mod tls;
+
+use common::{Node, PATIENCE, group::wait};
+use flower_node::client::{Answer, Api};
+use serde_json::Value;
+
+/// Sends one request, without retrying.
+fn send(node: &Node, path: &str, args: &Value, key: Option<&str>) -> Answer {
+    let api = Api::with_connector(&node.client(), None, node.connector()).unwrap();
+    let headers = Vec::from_iter(key.map(|key| ("idempotency-key", key.to_owned())));
+    let (path, body) = (format!("/v1/p/_/{path}"), args.to_string().into());
+    wait(api.send(http::Method::POST, &path, &headers, body, PATIENCE)).unwrap()
+}
+
+/// The response to a request that must succeed.
+fn call(node: &Node, path: &str, args: &Value, key: Option<&str>) -> Value {
+    let answer = send(node, path, args, key);
+    assert_eq!(answer.status, 200, "{answer:?}\n{}", node.log());
+    serde_json::from_slice(&answer.body).unwrap()
+}
+
+/// Runs `flower`, which must fail with `reason`.
+fn fails(args: &[&str], reason: &str) {
+    let (code, _, error) = common::run(args);
+    assert!(
+        code != 0 && error.contains(reason),
+        "expected '{reason}', got {code}: {error}"
+    );
+}

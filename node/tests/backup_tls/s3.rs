@@ -1,0 +1,91 @@
+//! An `s3s-fs` server that can be taken away or made to stall.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::SeqCst},
+    },
+};
+
+use hyper::{
+    Request,
+    body::Incoming,
+    server::conn::http1,
+    service::{Service, service_fn},
+};
+use hyper_util::rt::TokioIo;
+use s3s::{
+    auth::SimpleAuth,
+    service::{S3Service, S3ServiceBuilder},
+};
+use tokio::{net::TcpListener, runtime::Runtime};
+
+pub const URL: &str = "s3://bucket/flower";
+pub const SECRET: &str = "test-secret";
+
+#[derive(Default)]
+pub struct Controls {
+    /// Drops every connection.
+    pub down: AtomicBool,
+    /// The next upload of a manifest hangs, and clears this.
+    pub stall_manifest: AtomicBool,
+    /// Requests other than `GET`.
+    pub writes: AtomicU64,
+}
+
+pub struct S3 {
+    pub endpoint: String,
+    pub credentials: String,
+    /// The directory that holds [`URL`].
+    pub objects: PathBuf,
+    pub controls: Arc<Controls>,
+    _runtime: Runtime,
+}
+
+impl S3 {
+    pub fn start(dir: &Path) -> Self {
+        fs::create_dir_all(dir.join("s3/bucket")).unwrap();
+        fs::write(dir.join("AWS_ACCESS_KEY_ID"), "test\n").unwrap();
+        fs::write(dir.join("AWS_SECRET_ACCESS_KEY"), SECRET).unwrap();
+        let mut builder = S3ServiceBuilder::new(s3s_fs::FileSystem::new(dir.join("s3")).unwrap());
+        builder.set_auth(SimpleAuth::from_single("test", SECRET));
+        let runtime = Runtime::new().unwrap();
+        let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        let endpoint = format!("http://{}", listener.local_addr().unwrap());
+        let controls = Arc::<Controls>::default();
+        runtime.spawn(serve(listener, builder.build(), controls.clone()));
+        Self {
+            endpoint,
+            credentials: dir.display().to_string(),
+            objects: dir.join("s3/bucket/flower"),
+            controls,
+            _runtime: runtime,
+        }
+    }
+}
+
+async fn serve(listener: TcpListener, s3: S3Service, controls: Arc<Controls>) {
+    let service = service_fn(move |request: Request<Incoming>| {
+        let (s3, controls) = (s3.clone(), controls.clone());
+        async move {
+            if controls.down.load(SeqCst) {
+                return Err(io::Error::other("the store is down"));
+            }
+            if request.method() != "GET" {
+                controls.writes.fetch_add(1, SeqCst);
+                let manifest = request.uri().path().contains("/snapshots/");
+                if manifest && controls.stall_manifest.swap(false, SeqCst) {
+                    std::future::pending::<()>().await;
+                }
+            }
+            let response = Service::call(&s3, request).await;
+            response.map_err(|error| io::Error::other(format!("{error:?}")))
+        }
+    });
+    while let Ok((stream, _)) = listener.accept().await {
+        stream.set_nodelay(true).unwrap();
+        tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service.clone()));
+    }
+}
