@@ -12,6 +12,7 @@ use missing::{Function, Missing};
 use tokens::{Token, tokens};
 
 pub mod missing;
+mod state;
 pub(crate) mod tokens;
 mod trial;
 
@@ -98,6 +99,7 @@ pub fn look(source: &str, manifest: &Manifest, limits: &Limits) -> Result<Found,
             hidden(source, &texts.hidden),
             advice(manifest),
             asynchronous(source),
+            state::warnings(source, texts.derived.iter().chain(&texts.handlers)),
         ]
         .concat(),
     })
