@@ -3,6 +3,7 @@
 pub mod backup;
 mod capacity;
 pub mod cli;
+mod cluster;
 pub mod config;
 pub mod consensus;
 pub mod env;

@@ -12,8 +12,10 @@ impl FeatureLevel {
     pub const BASE: Self = Self(0);
     /// Timers, cron schedules and queues.
     pub const JOBS: Self = Self(1);
+    /// Named partitions and several groups.
+    pub const PARTITIONS: Self = Self(2);
     /// The highest level that this build supports.
-    pub const SUPPORTED: Self = Self::JOBS;
+    pub const SUPPORTED: Self = Self::PARTITIONS;
 }
 
 impl fmt::Display for FeatureLevel {
@@ -21,6 +23,7 @@ impl fmt::Display for FeatureLevel {
         write!(f, "feature level {}", self.0)?;
         match *self {
             Self::JOBS => f.write_str(" (timers and queues)"),
+            Self::PARTITIONS => f.write_str(" (partitions and groups)"),
             _ => Ok(()),
         }
     }

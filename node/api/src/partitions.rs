@@ -28,6 +28,13 @@ pub mod path {
     pub const DELETE: &str = "/v1/admin/partitions/delete";
     /// Takes [`Move`](super::Move).
     pub const MOVE: &str = "/v1/admin/partitions/move";
+    /// Prefix of the admin routes for a single partition.
+    pub const SCOPE: &str = "/v1/admin/p/";
+
+    /// The form of an export, import, explain, jobs or deployment route for one partition.
+    pub fn scoped(partition: &str, path: &str) -> String {
+        format!("{SCOPE}{partition}{}", path.trim_start_matches("/v1/admin"))
+    }
 }
 
 /// Error codes.
@@ -36,6 +43,12 @@ pub mod code {
     pub const MOVING: &str = "partition-moving";
     /// Another operation on the partition must finish first.
     pub const BUSY: &str = "partition-busy";
+    /// The request contradicts the cluster's partitions or groups.
+    pub const CONFLICT: &str = "partition-conflict";
+    /// The move was aborted, and the partition remains in its group.
+    pub const MOVE_FAILED: &str = "move-failed";
+    /// The application is deployed, but some partitions keep their previous version.
+    pub const REJECTED: &str = "partitions-rejected";
     /// No node of the group responded.
     pub const GROUP_UNAVAILABLE: &str = "group-unavailable";
 }

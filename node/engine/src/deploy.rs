@@ -18,6 +18,7 @@ pub use active::ActiveCache;
 pub(crate) use build::Step;
 pub use build::{Build, FailedBuild, failed, pending};
 pub use compare::{Difference, Impact, compare};
+pub use layout::Layout;
 pub use page::{Evaluated, Hopeless, Page, PageEnd, PageError, PageTask, page};
 #[cfg(feature = "planted")]
 pub use planted::Planted;
@@ -214,6 +215,7 @@ mod active;
 mod build;
 mod compare;
 mod diff;
+pub(crate) mod layout;
 mod page;
 mod plan;
 #[cfg(feature = "planted")]

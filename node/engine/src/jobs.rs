@@ -7,6 +7,7 @@
 mod admin;
 pub(crate) mod counts;
 mod cron;
+mod declarations;
 mod methods;
 mod queue;
 pub(crate) mod schema;
@@ -25,6 +26,7 @@ use crate::{
     },
 };
 pub use admin::{list, summaries};
+pub use declarations::Declarations;
 pub use schema::is_hidden;
 pub(crate) use store::Store;
 pub use timer::{Due, upcoming};

@@ -9,6 +9,7 @@ pub mod error;
 pub mod jobs;
 pub mod js;
 pub mod limits;
+pub mod partition;
 mod problem;
 pub mod sequencer;
 pub mod txn;

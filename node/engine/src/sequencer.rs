@@ -16,7 +16,7 @@
 //!    as its batch says.
 
 use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     mem,
     sync::Arc,
 };
@@ -34,11 +34,13 @@ use crate::{
 
 mod batch;
 mod preparing;
+mod queue;
 mod types;
 mod waiting;
 
 use batch::{Batch, Proposed, Verdict, mix, overloaded, timed_out};
 use preparing::{Next, Preparations, Preparing, is_mutation};
+use queue::Queue;
 pub use types::*;
 use waiting::Waiting;
 
@@ -93,7 +95,7 @@ struct Leading {
 pub struct Lane {
     settings: LaneSettings,
     leading: Option<Leading>,
-    queue: VecDeque<(JobId, Arc<Work>)>,
+    queue: Queue,
     preparing: Preparations,
     filling: VecDeque<Batch>,
     proposed: VecDeque<Proposed>,
@@ -113,7 +115,7 @@ impl Lane {
             preparing: Preparations::new(settings.parallel),
             settings,
             leading: None,
-            queue: VecDeque::new(),
+            queue: Queue::default(),
             filling: VecDeque::new(),
             proposed: VecDeque::new(),
             waiting: Waiting::default(),
@@ -243,11 +245,11 @@ impl Lane {
             }
             return;
         }
-        // Only clients are held to the bound: an operator must get through a crowd.
-        if self.queue.len() >= self.settings.queue && key.is_some() {
-            out.push(refuse(Refusal::Problem(Box::new(overloaded(
-                self.settings.queue,
-            )))));
+        // Only clients are limited, so that administration works under overload.
+        if key.is_some()
+            && let Some(queued) = self.queue.exhausted(&work, self.settings.queue)
+        {
+            out.push(refuse(Refusal::Problem(Box::new(overloaded(queued)))));
             return;
         }
         let job = JobId(self.number());
@@ -256,7 +258,7 @@ impl Lane {
             self.keys.insert(key, (job, fingerprint));
         }
         self.waiting.join(job, ticket, deadline_ms);
-        self.queue.push_back((job, Arc::new(work)));
+        self.queue.push(job, Arc::new(work));
     }
 
     /// Takes what is prepared, in the order of admission.
@@ -390,7 +392,7 @@ impl Lane {
             return;
         }
         let unprepared = self.preparing.clear();
-        let queued = mem::take(&mut self.queue).into_iter().map(|(job, _)| job);
+        let queued = mem::take(&mut self.queue).into_jobs();
         for job in unprepared.into_iter().chain(queued).collect::<Vec<_>>() {
             self.refuse(job, &Refusal::NotLeading, out);
         }
@@ -463,11 +465,9 @@ impl Lane {
         if expired.is_empty() {
             return;
         }
-        let mut dropped = BTreeSet::new();
         for (ticket, job, last) in expired {
-            let queued = last && self.queue.iter().any(|(id, _)| *id == job);
+            let queued = last && self.queue.remove(job);
             if queued {
-                dropped.insert(job);
                 self.forget_key(job);
             }
             out.push(Effect::Refuse {
@@ -475,7 +475,6 @@ impl Lane {
                 refusal: Refusal::Problem(Box::new(timed_out(!queued))),
             });
         }
-        self.queue.retain(|(job, _)| !dropped.contains(job));
     }
 
     /// The time until which the open batch waits for more mutations, if it does.
@@ -539,9 +538,8 @@ impl Lane {
     /// The next work that may be prepared now, with what it draws.
     fn draw(&mut self, now: Now) -> Option<(JobId, Arc<Work>, Drawn)> {
         let leading = self.leading.as_mut()?;
-        let stamp_ms = now.wall_ms.max(leading.stamp_ms);
         let trim = leading.trim_at_ms <= now.mono_ms;
-        let alone = trim || self.queue.front().is_some_and(|(_, w)| !is_mutation(w));
+        let alone = trim || self.queue.front().is_some_and(|w| !is_mutation(w));
         if !self.preparing.has_room() || (alone && !self.preparing.is_empty()) {
             return None;
         }
@@ -554,10 +552,12 @@ impl Lane {
             self.last_number += 1;
             (JobId(self.last_number), Arc::new(work))
         } else {
-            self.queue.pop_front()?
+            self.queue.pop()?
         };
+        let floor = work.floor();
+        let stamp_ms = now.wall_ms.max(leading.stamp_ms).max(floor.stamp_ms);
         leading.stamp_ms = stamp_ms;
-        leading.revision = Revision(leading.revision.max(work.above()).0 + 1);
+        leading.revision = Revision(leading.revision.max(floor.revision).0 + 1);
         let drawn = Drawn {
             revision: leading.revision,
             now_ms: stamp_ms,

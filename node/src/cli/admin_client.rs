@@ -9,9 +9,11 @@ use flower_api::{
     admin::{ActiveDeployment, AdminError, Done, Endpoint, Recover, Survey, path},
     explain::{AskCell, AskQuery, CellExplained, QueryExplained},
     export::{Import, Imported},
+    partitions::path::scoped,
     transport::{AdminAnswer, AdminRequest, AdminTransport, Patience},
     wire::ReadClass,
 };
+use flower_engine::partition::Partition;
 use http::Method;
 
 use super::client::{Answer, Api, Chunks, Connector, NoAnswer};
@@ -37,6 +39,7 @@ pub fn limit(patience: Patience) -> Duration {
 pub struct AdminClient {
     token: Option<String>,
     connector: Connector,
+    partition: Option<Partition>,
 }
 
 /// Without the token.
@@ -54,7 +57,24 @@ impl AdminClient {
 
     /// Like [`AdminClient::new`], with other TLS settings.
     pub fn with_connector(token: Option<String>, connector: Connector) -> Self {
-        Self { token, connector }
+        Self {
+            token,
+            connector,
+            partition: None,
+        }
+    }
+
+    /// Applies exports, imports, explanations and job commands to a partition.
+    #[must_use]
+    pub fn in_partition(self, partition: Option<Partition>) -> Self {
+        Self { partition, ..self }
+    }
+
+    fn path(&self, path: &str) -> String {
+        match &self.partition {
+            Some(partition) => scoped(partition.name(), path),
+            None => path.to_owned(),
+        }
     }
 
     /// What is deployed; nothing while nothing is.
@@ -103,7 +123,7 @@ impl AdminClient {
         read: ReadClass,
     ) -> Result<Chunks, AdminError> {
         let read = read.to_string().replace(' ', "").replace(';', "%3B");
-        let path = format!("{}?cells={cells}&read={read}", path::EXPORT);
+        let path = format!("{}?cells={cells}&read={read}", self.path(path::EXPORT));
         let api = self.api(at)?;
         let opened = api.open(Method::GET, &path, &[], Bytes::new(), LONG_LIMIT);
         match opened.await.map_err(|why| unreachable(at, why))? {
@@ -193,7 +213,8 @@ impl AdminTransport for AdminClient {
         let body = request.body.unwrap_or_default().into();
         let limit = limit(request.patience);
         let api = self.api(at)?;
-        let sent = api.send(method, request.path, &[], body, limit).await;
+        let path = self.path(request.path);
+        let sent = api.send(method, &path, &[], body, limit).await;
         sent.map(whole).map_err(|why| unreachable(at, why))
     }
 }

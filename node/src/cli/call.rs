@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::{
     ClientTarget, Failure, Output,
     client::{Answer, Api, NoAnswer},
+    partition::Scope,
     print,
     progress::showing,
 };
@@ -37,6 +38,8 @@ pub(super) struct CallArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 60)]
     timeout: u64,
     #[command(flatten)]
+    scope: Scope,
+    #[command(flatten)]
     at: ClientTarget,
 }
 
@@ -53,6 +56,8 @@ pub(super) struct QueryArgs {
     /// Timeout in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 15)]
     timeout: u64,
+    #[command(flatten)]
+    scope: Scope,
     #[command(flatten)]
     at: ClientTarget,
 }
@@ -180,7 +185,7 @@ pub(super) async fn call(args: CallArgs, output: Output) -> Result<(), Failure> 
     check_json(&args.args)?;
     let api = args.at.api()?;
     let key = args.key.unwrap_or_else(|| uuid::Uuid::now_v7().to_string());
-    let path = format!("/v1/p/_/m/{}", part(&args.name));
+    let path = format!("{}/m/{}", args.scope.prefix(), part(&args.name));
     let headers = [(header::IDEMPOTENCY_KEY, key.clone())];
     let limit = Duration::from_secs(args.timeout);
     let sending = persist(&api, &path, &headers, Some(&key), &args.args, limit);
@@ -212,7 +217,7 @@ fn called(answer: &Answer, key: &str) -> Result<Value, Failure> {
 pub(super) async fn query(args: QueryArgs, output: Output) -> Result<(), Failure> {
     check_json(&args.args)?;
     let api = args.at.api()?;
-    let path = format!("/v1/p/_/q/{}", part(&args.name));
+    let path = format!("{}/q/{}", args.scope.prefix(), part(&args.name));
     let headers = [(header::READ, args.read.to_string())];
     let limit = Duration::from_secs(args.timeout);
     let sending = persist(&api, &path, &headers, None, &args.args, limit);

@@ -51,6 +51,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
             Some(deployed) => {
                 let ended = built(&client, &at, &deployed.hash, |b| print::complain(b)).await?;
                 ended.map_err(Failure::here)?;
+                rolled_out(&client, &at, call, &deployed.hash).await?;
                 deployed
             }
         },
@@ -60,6 +61,36 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
         Output::Text => {
             print::line(bundle::describe(&deployed));
             Ok(())
+        }
+    }
+}
+
+/// Waits until the named partitions have accepted or rejected the bundle that `_` runs.
+async fn rolled_out(
+    client: &AdminClient,
+    at: &Endpoint,
+    mut call: Deploy,
+    hash: &str,
+) -> Result<(), Failure> {
+    if client.report(at).await?.partitioning.unwrap_or_default() == Default::default() {
+        return Ok(());
+    }
+    // The precondition keeps the repeated request from undoing a later deployment.
+    let active = client
+        .deployment(at)
+        .await?
+        .filter(|active| active.hash == hash);
+    call.fence.deployment = Some(
+        active
+            .ok_or_else(|| Failure::here("superseded by another deployment"))?
+            .revision,
+    );
+    loop {
+        match deploy_at_leader(client, at, &call).await {
+            Err(AdminError::Refused(problem)) if problem.code == code::BUILDING => {
+                print::complain(problem.detail.split(';').next().unwrap_or_default());
+            }
+            result => return Ok(result.map(drop)?),
         }
     }
 }

@@ -7,7 +7,7 @@ use flower_api::{
 };
 use serde_json::{Map, Value};
 
-use super::{AdminTarget, Failure, Output, call::check_json, print, progress::showing};
+use super::{Failure, Output, PartitionTarget, call::check_json, print, progress::showing};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Explain {
@@ -44,7 +44,7 @@ struct How {
     #[arg(long, value_name = "CLASS", default_value = "fresh")]
     read: ReadClass,
     #[command(flatten)]
-    at: AdminTarget,
+    at: PartitionTarget,
 }
 
 pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure> {

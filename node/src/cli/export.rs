@@ -19,7 +19,7 @@ use flower_api::{
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use super::{AdminTarget, Failure, Output, print, progress::showing};
+use super::{Failure, Output, PartitionTarget, print, progress::showing};
 use check::{Check, Whole};
 
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ pub(super) struct ExportArgs {
     #[arg(long, value_name = "CLASS", default_value = "fresh")]
     read: ReadClass,
     #[command(flatten)]
-    at: AdminTarget,
+    at: PartitionTarget,
 }
 
 /// What an export or import was of.

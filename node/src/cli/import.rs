@@ -17,7 +17,7 @@ use flower_api::{
 use indicatif::ProgressBar;
 
 use super::{
-    AdminTarget, Failure, Output,
+    Failure, Output, PartitionTarget,
     admin_client::AdminClient,
     bundle,
     export::{
@@ -43,7 +43,7 @@ pub(super) struct ImportArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u64,
     #[command(flatten)]
-    at: AdminTarget,
+    at: PartitionTarget,
 }
 
 pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failure> {

@@ -8,7 +8,9 @@ use flower_api::{
 };
 use serde::de::DeserializeOwned;
 
-use super::{AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::showing};
+use super::{
+    Failure, Output, PartitionTarget, admin_client::AdminClient, print, progress::showing,
+};
 
 #[derive(Debug, Args)]
 #[command(mut_args = |arg: clap::Arg| arg.global(true))]
@@ -16,7 +18,7 @@ pub(super) struct JobsArgs {
     #[command(subcommand)]
     action: Option<Action>,
     #[command(flatten)]
-    at: AdminTarget,
+    at: PartitionTarget,
 }
 
 #[derive(Debug, Subcommand)]

@@ -30,6 +30,7 @@ mod footprint;
 mod fork;
 mod import;
 mod jobs;
+mod partition;
 pub(crate) mod print;
 mod progress;
 mod recover;
@@ -39,6 +40,7 @@ mod target;
 mod watch;
 
 pub use failure::{Failure, exit};
+use partition::PartitionTarget;
 use target::{AdminTarget, ClientTarget};
 
 const EXIT_CODES: &str = "Exit codes:\n  \
@@ -105,6 +107,8 @@ enum Command {
     Timers(jobs::JobsArgs),
     /// Show queues, or list, cancel and retry their messages.
     Queues(jobs::JobsArgs),
+    /// Create, list, delete and move partitions.
+    Partition(partition::PartitionArgs),
     /// Export the application, rows and receipts at a single revision.
     Export(export::ExportArgs),
     /// Import an export into an empty database, or resume an interrupted import.
@@ -204,6 +208,7 @@ pub fn run() -> ExitCode {
         Command::Explain(what) => block_on(explain::explain(what, output)),
         Command::Timers(args) => block_on(jobs::jobs(Kind::Timer, args, output)),
         Command::Queues(args) => block_on(jobs::jobs(Kind::Queue, args, output)),
+        Command::Partition(args) => block_on(partition::partition(args, output)),
         Command::Export(args) => block_on(export::export(args, output)),
         Command::Import(args) => block_on(import::import(args, output)),
         Command::Backup(args) => block_on(backup::backup(args, output)),

@@ -1,5 +1,7 @@
-//! `flower status`: the members of a group. Asks one node for its configuration, then every
-//! member for its own report; who does not answer is shown as such.
+//! `flower status`: the members of each group. One node supplies the addresses, and then every
+//! member is asked for its own report.
+
+mod groups;
 
 use std::collections::BTreeMap;
 
@@ -62,6 +64,8 @@ struct Status {
     members: Vec<Row>,
     /// The report of the node that was asked.
     report: Report,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    other_groups: Vec<groups::Other>,
 }
 
 type Answers = BTreeMap<MemberId, Result<Report, AdminError>>;
@@ -178,16 +182,10 @@ async fn ask_all(client: &AdminClient, asked: &Report, at: &Endpoint) -> Answers
         .collect()
 }
 
-pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failure> {
-    let (client, at) = at.client()?;
-    let asking = async {
-        let asked = client.report(&at).await?;
-        let answers = ask_all(&client, &asked, &at).await;
-        Ok::<_, AdminError>((asked, answers))
-    };
-    let (asked, answers) = showing("querying all members", asking).await?;
+async fn gather(client: &AdminClient, asked: Report, at: &Endpoint) -> Status {
+    let answers = ask_all(client, &asked, at).await;
     let members = rows(&asked, &answers);
-    let status = Status {
+    Status {
         cluster: asked.identity.cluster.as_ref().map(ToString::to_string),
         group: asked.identity.group.0,
         term: asked.term,
@@ -197,7 +195,21 @@ pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failur
         deployment: asked.deployment.as_ref().map(|d| d.hash.clone()),
         members,
         report: asked,
+        other_groups: Vec::new(),
+    }
+}
+
+pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failure> {
+    let (client, at) = at.client()?;
+    let asking = async {
+        let asked = client.report(&at).await?;
+        let other_groups = groups::others(&client, &at, &asked).await;
+        Ok::<_, AdminError>(Status {
+            other_groups,
+            ..gather(&client, asked, &at).await
+        })
     };
+    let status = showing("querying all members", asking).await?;
     match output {
         Output::Json => print::json(&status),
         Output::Text => {
@@ -205,6 +217,25 @@ pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failur
             Ok(())
         }
     }
+}
+
+/// The group's revision, application and partitions.
+fn contents(status: &Status) -> String {
+    let named = status.report.partitioning.clone().unwrap_or_default();
+    let mut parts = vec![format!("revision {}", status.revision)];
+    match &status.deployment {
+        Some(hash) => parts.push(format!("application {hash:.12}")),
+        None if status.group > 0 && !named.groups.is_empty() => {}
+        None => parts.push("no application".to_owned()),
+    }
+    for (label, count) in [
+        ("named partitions", named.partitions),
+        ("deploying", named.deploying),
+        ("failed to deploy", named.failed),
+    ] {
+        parts.extend((count > 0).then(|| format!("{label}: {count}")));
+    }
+    parts.join(", ")
 }
 
 fn text(status: &Status) -> String {
@@ -230,11 +261,7 @@ fn text(status: &Status) -> String {
             ));
         }
     }
-    let application = match &status.deployment {
-        Some(hash) => format!("application {}", hash.chars().take(12).collect::<String>()),
-        None => "no application".to_owned(),
-    };
-    lines.push(format!("revision {}, {application}", status.revision));
+    lines.push(contents(status));
     if let Some(recovery) = &status.report.recovery {
         lines.push(format!("recovered from quorum loss: {recovery}"));
     }
@@ -262,6 +289,12 @@ fn text(status: &Status) -> String {
         "NAME", "MEMBER", "ADDRESS", "ROLE", "STATE", "VERSION", "APPLIED", "LAG",
     ];
     lines.push(print::table(&head, body.collect(), 6).trim_fmt());
+    lines.extend(
+        status
+            .other_groups
+            .iter()
+            .map(|other| format!("\n{}", other.text())),
+    );
     lines.join("\n")
 }
 

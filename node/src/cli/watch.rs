@@ -14,6 +14,7 @@ use super::{
     ClientTarget, Failure, Output,
     call::check_json,
     client::{Answer, Api, NoAnswer, Stream, sse::Event},
+    partition::Scope,
     print,
 };
 
@@ -36,6 +37,8 @@ pub(super) struct WatchArgs {
     /// Exit after this many results; a declared application error counts as a result.
     #[arg(long, value_name = "NUMBER")]
     steps: Option<u64>,
+    #[command(flatten)]
+    scope: Scope,
     #[command(flatten)]
     at: ClientTarget,
 }
@@ -151,7 +154,7 @@ pub(super) async fn watch(args: WatchArgs, output: Output) -> Result<(), Failure
     let mut pause = PAUSES.0;
     loop {
         let mut wait = pause;
-        match open(&api, &follower, &args.name, &given).await {
+        match open(&api, &args.scope, &follower, &args.name, &given).await {
             Ok(Ok(mut stream)) => {
                 reached = true;
                 pause = PAUSES.0;
@@ -181,6 +184,7 @@ fn told_lost(why: &NoAnswer, reached: bool) {
 
 async fn open(
     api: &Api,
+    scope: &Scope,
     follower: &Follower,
     name: &str,
     args: &RawValue,
@@ -191,7 +195,13 @@ async fn open(
         .into_iter()
         .collect();
     let body = follower.body(name, args).into();
-    api.stream("/v1/p/_/watch", &headers, body, ATTEMPT).await
+    api.stream(
+        &format!("{}/watch", scope.prefix()),
+        &headers,
+        body,
+        ATTEMPT,
+    )
+    .await
 }
 
 enum Next {

@@ -7,6 +7,7 @@ use super::SETTINGS;
 /// a shell inside a container may have both.
 pub const CLI_VARIABLES: &[(&str, &str)] = &[
     ("FLOWER_URL", "URL of the client API"),
+    ("FLOWER_PARTITION", "partition that a command applies to"),
     ("FLOWER_ADMIN_URL", "URL of the admin API"),
     ("FLOWER_CA_FILE", "CAs to trust for https URLs"),
     (

@@ -273,6 +273,12 @@ pub const SETTINGS: &[Setting] = &[
         "Log filter: a comma-separated list of levels or target=level pairs",
     ),
     setting(
+        "join-cluster",
+        "true|false",
+        "false",
+        "In groups other than 0: stay unready until group 0 has registered this group",
+    ),
+    setting(
         "error-details",
         "on|off",
         "off",

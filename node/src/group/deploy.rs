@@ -36,7 +36,7 @@ impl Service {
     /// # Errors
     /// `internal` when the state cannot be read; the node stops then.
     pub fn active_deployment(&self) -> Result<Option<ActiveDeployment>, Box<Problem>> {
-        let view = self.consensus.view();
+        let view = self.partition.view(self.consensus.view());
         let read = || {
             let Some((hash, revision, managed_by)) = deploy::active(&*view)? else {
                 return Ok(None);
@@ -119,6 +119,7 @@ impl Service {
                     self.builder.wake();
                     self.built(&deployed, deadline).await?;
                 }
+                self.roll_out(&deployed, deadline).await?;
                 tracing::info!(hash = deployed.hash, changed, "deployed");
                 Ok(deployed)
             }

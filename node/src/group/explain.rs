@@ -11,7 +11,6 @@ use flower_api::{
 use flower_engine::{
     CallError, Cost, Deployment, Limits, ReadSet, View, deploy, explain, limits::setting,
 };
-use flower_store::StateView;
 
 use crate::{
     env::Mono,
@@ -40,9 +39,8 @@ impl Service {
         ask: AskCell,
         deadline: Mono,
     ) -> Result<CellExplained, Box<Problem>> {
-        let view = self.explained_view(ask.read.as_deref(), deadline).await?;
+        let (view, revision) = self.explained_view(ask.read.as_deref(), deadline).await?;
         let work = move |_: &mut Isolates, _: &_| {
-            let revision = view.revision();
             let found = deploy::current(&*view)?;
             let explained = found.map(|d| explain::cell(&*view, &d, revision, &ask.name, &ask.key));
             explained.transpose()
@@ -68,10 +66,9 @@ impl Service {
         ask: AskQuery,
         deadline: Mono,
     ) -> Result<QueryExplained, Box<Problem>> {
-        let view = self.explained_view(ask.read.as_deref(), deadline).await?;
+        let (view, revision) = self.explained_view(ask.read.as_deref(), deadline).await?;
         let found = deploy::current(&*view).map_err(|e| unreadable(&self.env.tasks, &e))?;
         let deployment = found.ok_or_else(|| Box::new(no_application()))?;
-        let revision = view.revision();
         let stamp = read_stamp(&self.env, "explain", revision);
         let (hash, clock) = (deployment.hash.clone(), self.env.clock.clone());
         let work = move |isolates: &mut Isolates, deadline: &_| {
@@ -84,7 +81,7 @@ impl Service {
                 purpose: Purpose::Query,
                 name: &ask.name,
                 args: &args,
-                view: view.clone() as Arc<dyn View>,
+                view: view.clone(),
                 stamp,
             };
             let ended = isolates.evaluate(call, deadline);
@@ -125,9 +122,9 @@ impl Service {
         &self,
         read: Option<&str>,
         deadline: Mono,
-    ) -> Result<Arc<StateView>, Box<Problem>> {
+    ) -> Result<(Arc<dyn View>, Revision), Box<Problem>> {
         let class = class(read).map_err(malformed)?;
-        self.reader.view(class, deadline).await
+        self.partition_view(class, deadline).await
     }
 }
 

@@ -1,7 +1,7 @@
 //! Runs an export: a task makes the lines of one view, page by page on the image lane, as fast
 //! as whoever asked takes them. What the lines are is the engine's to say.
 
-use std::{io, sync::Arc, time::Duration};
+use std::{io, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{
@@ -9,7 +9,7 @@ use flower_api::{
     wire::{Problem, ReadClass, code},
 };
 use flower_engine::{
-    View, ViewError,
+    ViewError,
     export::{Exporter, Source},
 };
 use tokio::sync::mpsc;
@@ -45,17 +45,17 @@ impl Service {
         let turn = self.exporting.clone().try_acquire_owned();
         let turn = turn.map_err(|_| Box::new(busy()))?;
         let hold = self.consensus.hold();
-        let view = self.reader.view(class, deadline).await?;
+        let (view, revision) = self.partition_view(class, deadline).await?;
         let identity = self.identity();
         let source = Source {
             cluster: identity.cluster,
             group: identity.group,
             program: identity.version,
-            revision: view.revision(),
+            revision,
             cells,
         };
         tracing::info!(revision = %source.revision, cells, "export started");
-        let exporter = Exporter::new(view as Arc<dyn View>, source);
+        let exporter = Exporter::new(view, source);
         let (give, pages) = mpsc::channel(AHEAD);
         let stall = Duration::from_millis(self.settings.watches.stall_ms);
         let making = make(self.env.clone(), exporter, give, stall, hold.ended());

@@ -59,7 +59,8 @@ impl Service {
             step: call.step,
             lines,
             manifest: manifest.map(Arc::new),
-        });
+        })
+        .within(&self.partition);
         // Then the caller is told how far it is.
         let now = self.env.clock.mono();
         let enough = now + (deadline - now) / 2;
@@ -99,7 +100,7 @@ impl Service {
                 export::FORMAT
             )));
         }
-        let view = self.consensus.view();
+        let view = self.partition.view(self.consensus.view());
         let room = is_empty(&*view).and_then(|empty| Ok(empty || Mark::read(&*view)?.is_some()));
         if !room.map_err(|error| unreadable(&self.env.tasks, &error))? {
             return Err(Box::new(not_empty()));

@@ -5,8 +5,9 @@ use flower_api::{
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
-    CallError, View, deploy,
-    jobs::{self, Command},
+    CallError, View, ViewError, deploy,
+    jobs::{self, Command, Declarations},
+    partition::catalog::{List, Tenancy},
     sequencer::{Reply, Work},
 };
 
@@ -28,12 +29,36 @@ impl Service {
         read().map_err(|error| unreadable(&self.env.tasks, &error))
     }
 
+    /// Adds the jobs of the group's named partitions to `totals`, by declaration.
+    pub(crate) async fn add_partition_jobs(
+        &self,
+        totals: &mut Vec<Summary>,
+    ) -> Result<(), ViewError> {
+        let (mut declarations, mut next) = (Declarations::default(), Some(String::new()));
+        while let Some(after) = next {
+            let view = self.consensus.view();
+            let page = List::Tenancies.page::<Tenancy>(&*view, &after, 64)?;
+            for (partition, _) in page.iter().filter(|(_, tenancy)| tenancy.state.serves()) {
+                let view = partition.within(&*view);
+                if let Some(deployment) = declarations.get(&view)? {
+                    let summaries = jobs::summaries(&view, deployment, self.env.clock.wall_ms())?;
+                    summaries
+                        .into_iter()
+                        .for_each(|summary| add(totals, summary));
+                }
+            }
+            next = page.last().map(|(partition, _)| partition.to_string());
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
     pub(crate) async fn list_jobs(
         &self,
         selection: Selection,
         deadline: Mono,
     ) -> Result<Page, Box<Problem>> {
-        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
+        let (view, _) = self.partition_view(ReadClass::Fresh, deadline).await?;
         let list = || match deploy::current(&*view)? {
             Some(deployment) => jobs::list(view, deployment, &selection),
             None => Err(CallError::Refused(no_application())),
@@ -52,9 +77,23 @@ impl Service {
         if let Some(problem) = self.storage_full() {
             return Err(Box::new(problem));
         }
-        match self.router.lead(Work::Jobs(command), deadline).await? {
+        match self
+            .router
+            .lead(Work::Jobs(command).within(&self.partition), deadline)
+            .await?
+        {
             Reply::Jobs(changed) => Ok(changed),
             other => Err(another_answer("a command on jobs", &other)),
         }
     }
+}
+
+fn add(totals: &mut Vec<Summary>, one: Summary) {
+    let Some(total) = totals.iter_mut().find(|total| total.name == one.name) else {
+        return totals.push(one);
+    };
+    total.pending += one.pending;
+    total.failed += one.failed;
+    total.overdue_ms = total.overdue_ms.max(one.overdue_ms);
+    total.next_due_at = total.next_due_at.into_iter().chain(one.next_due_at).min();
 }

@@ -2,9 +2,13 @@
 //! one consensus, and the assembly of the node's report. HTTP is `http`; the node's life is
 //! `node`.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
 
 use flower_api::{
+    Revision,
     admin::{Bootstrap, Done, Fence},
     limits,
     report::{DeploymentInfo, Footprint, Identity, Lifecycle, Report},
@@ -15,6 +19,7 @@ use flower_engine::{
     Limits, Space, View, deploy,
     key::meta,
     lane::{LaneSettings, Mark, Work},
+    partition::Partition,
     receipt::{self, IdempotencyKey, Receipt, Scope},
 };
 use flower_store::FileName;
@@ -24,6 +29,7 @@ use tokio::sync::Semaphore;
 use crate::{
     backup::{BackupSettings, Backups},
     capacity::Sizing,
+    cluster::groups::Groups,
     config::{CorsOrigins, WatchLimits},
     consensus::Consensus,
     env::{Env, Fatal, Mono},
@@ -34,6 +40,7 @@ use crate::{
         read::{
             Reader,
             query::Queries,
+            shared::evaluation::unreadable,
             watch::{self, Watches},
         },
         write::{
@@ -72,6 +79,8 @@ pub struct ServeSettings {
     pub error_details: bool,
     /// Whether `flower dev` runs this node.
     pub dev: bool,
+    /// Whether this group belongs to a cluster of several (`FLOWER_JOIN_CLUSTER`).
+    pub join_cluster: bool,
     /// How long a stopping node goes on serving after it turned unready.
     pub stop_grace: Duration,
     /// How long an idle HTTP/1.1 connection stays open (`FLOWER_HTTP_IDLE_TIMEOUT_MS`).
@@ -101,6 +110,7 @@ impl Default for ServeSettings {
             error_details: false,
             dev: false,
             backup: None,
+            join_cluster: false,
             stop_grace: Duration::from_secs(5),
             http_idle_timeout: Duration::from_secs(75),
             query_cache_bytes: limits::QUERY_CACHE_BYTES,
@@ -125,6 +135,7 @@ impl From<&crate::config::Config> for ServeSettings {
             error_details: config.error_details,
             dev: config.dev,
             backup: config.backup.clone(),
+            join_cluster: config.join_cluster,
             stop_grace: Duration::from_millis(config.stop_grace_ms),
             http_idle_timeout: Duration::from_millis(config.http_idle_timeout_ms),
             watches: config.watches,
@@ -155,6 +166,9 @@ pub struct Service {
     pub(crate) builder: Builder,
     /// What it serves with.
     pub settings: Arc<ServeSettings>,
+    pub(crate) groups: Arc<Groups>,
+    /// The partition that exports, imports, explanations and job commands apply to.
+    pub(crate) partition: Partition,
     /// One export at a time.
     pub(crate) exporting: Arc<Semaphore>,
     pub(crate) backups: Arc<Backups>,
@@ -207,6 +221,7 @@ impl Service {
             queue: settings.queue,
         }
         .start();
+        let groups = Groups::new(env, consensus, answer_bytes, settings.watches.watches);
         let service = Self {
             env: env.clone(),
             consensus: consensus.clone(),
@@ -218,16 +233,43 @@ impl Service {
             workers,
             sizing: Arc::new(Sizing::new(plan, settings.workers).into()),
             backups: Backups::start(env, consensus, settings.backup.clone()),
+            groups: Arc::new(groups),
+            partition: Partition::ROOT,
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),
             name: name.into(),
             meter: Arc::new(meter),
         };
-        env.tasks.spawn("usage", service.clone().sample_usage());
-        let watched = service.clone();
-        env.tasks
-            .spawn("worker watch", async move { watched.watch_workers().await });
+        service.spawn_tasks();
         service
+    }
+
+    fn spawn_tasks(&self) {
+        let tasks = &self.env.tasks;
+        tasks.spawn("usage", self.clone().sample_usage());
+        tasks.spawn("partitions", self.clone().lead_partitions());
+        tasks.spawn("worker watch", self.clone().watch_workers());
+    }
+
+    /// The result of reading the state. The node stops if that failed.
+    pub(crate) fn stored<T>(
+        &self,
+        read: Result<T, flower_engine::ViewError>,
+    ) -> Result<T, Box<Problem>> {
+        read.map_err(|error| unreadable(&self.env.tasks, &error))
+    }
+
+    /// A view of [`Self::partition`], and its revision.
+    pub(crate) async fn partition_view(
+        &self,
+        class: ReadClass,
+        deadline: Mono,
+    ) -> Result<(Arc<dyn View>, Revision), Box<Problem>> {
+        let view = self
+            .reader
+            .view_of(&self.partition, class, deadline)
+            .await?;
+        Ok((self.partition.view(view.clone()), view.revision()))
     }
 
     /// Threads cannot be killed: with so many of them stuck, leadership is handed over and
@@ -334,9 +376,9 @@ impl Service {
             footprint: self.footprint(),
             disk: self.consensus.disk(),
             capacity: Some(self.capacity()),
-            partitioning: None,
             backup: Some(self.backups.status()),
             tls: self.env.net.tls().map(|tls| tls.status()),
+            partitioning: self.partitioning(&*view).ok(),
         })
     }
 
@@ -450,6 +492,7 @@ impl Service {
             view_oldest_age_seconds: Some(self.consensus.oldest_view_ms() as f64 / 1_000.0),
             oom_kills: self.meter.oom_kills(),
             feature_level: Some(self.consensus.me().feature_level().0.into()),
+            proxied_requests: Some(self.groups.proxied.load(Ordering::Relaxed)),
             jobs: self
                 .job_summaries(&*self.consensus.view())
                 .unwrap_or_default(),
@@ -524,7 +567,11 @@ impl Service {
         if writer.in_flight(scope.record_key(key)).await {
             return Ok(Found::InFlight);
         }
-        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
+        let partition = crate::partition::parse(&scope.partition)?;
+        let view = self
+            .reader
+            .view_of(&partition, ReadClass::Fresh, deadline)
+            .await?;
         match receipt::find(&*view, scope, key) {
             Ok(Some(receipt)) => Ok(Found::Stored(Box::new(receipt))),
             Ok(None) => Ok(Found::Nothing),

@@ -8,12 +8,14 @@ use axum::{
     Router,
     body::Body,
     extract::{Request, State},
+    middleware::from_fn_with_state,
     response::Response,
     routing::{get, post},
 };
 use flower_api::{
     admin::{AddLearner, Bootstrap, Deploy, Done, Fence, OfMember, Recover, path},
     backup,
+    partitions::path::{GROUPS, scoped},
     report::Report,
     wire::{Problem, code, header},
 };
@@ -25,10 +27,10 @@ use super::{
     Front, Stage, Verdict,
     auth::Api,
     body::{self, Bound},
-    capacity, explain, exports, fork, jobs,
+    capacity, explain, exports, fork, jobs, partitions,
     problem::{method_not_allowed, not_found, respond, set},
 };
-use crate::{env::Mono, group::service::Service, partition::write::route::Origin};
+use crate::{cluster::rpc, env::Mono, group::service::Service, partition::write::route::Origin};
 
 /// Bodies but for a bundle.
 pub(super) const BODY: Bound = Bound {
@@ -56,12 +58,6 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::TRANSFER, post(transfer))
         .route(path::FORMED, post(formed))
         .route(path::RELEASE_APP, post(release_app))
-        .route(path::DEPLOY, post(deploy))
-        .route(path::DEPLOYMENT, get(deployment))
-        .route(path::EXPLAIN_CELL, post(explain::cell))
-        .route(path::EXPLAIN_QUERY, post(explain::query))
-        .route(path::EXPORT, get(exports::export))
-        .route(path::IMPORT, post(exports::import))
         .route(path::CHECKPOINT, post(checkpoint))
         .route(path::RECOVERY, get(recovery))
         .route(path::RECOVER, post(recover))
@@ -70,15 +66,36 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::CATCH_UP, post(capacity::catch_up))
         .route(path::COMPACT, post(capacity::compact))
         .route(path::TUNE, post(capacity::tune))
-        .route(path::JOBS, get(jobs::summaries))
-        .route(path::JOBS_LIST, post(jobs::list))
-        .route(path::JOBS_CANCEL, post(jobs::cancel))
-        .route(path::JOBS_RETRY, post(jobs::retry))
         .route(path::FORK, post(fork::fork))
         .route(path::PREPARE_STOP, post(prepare_stop))
+        .merge(partitions::routes())
+        .merge(routed(&front))
         .fallback(nothing)
         .method_not_allowed_fallback(wrong_method)
         .with_state(front)
+}
+
+/// The routes that the group of a partition serves; that of `_` unless the path names another.
+fn routed(front: &Front) -> Router<Front> {
+    let mut router = Router::new()
+        .route(path::DEPLOY, post(deploy))
+        .route(GROUPS, post(partitions::set_groups));
+    for (path, handler) in [
+        (path::DEPLOYMENT, get(deployment)),
+        (path::EXPLAIN_CELL, post(explain::cell)),
+        (path::EXPLAIN_QUERY, post(explain::query)),
+        (path::EXPORT, get(exports::export)),
+        (path::IMPORT, post(exports::import)),
+        (path::JOBS, get(jobs::summaries)),
+        (path::JOBS_LIST, post(jobs::list)),
+        (path::JOBS_CANCEL, post(jobs::cancel)),
+        (path::JOBS_RETRY, post(jobs::retry)),
+    ] {
+        router = router
+            .route(&scoped("{partition}", path), handler.clone())
+            .route(path, handler);
+    }
+    router.route_layer(from_fn_with_state(front.clone(), partitions::route))
 }
 
 async fn nothing(State(front): State<Front>, request: Request) -> Response {
@@ -128,6 +145,9 @@ async fn metrics(State(front): State<Front>) -> Response {
         Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
         Ok(report) => {
             let mut observed = service.observed();
+            if let Err(error) = service.add_partition_jobs(&mut observed.jobs).await {
+                return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+            }
             observed.apply_lag_seconds = *front.0.lag_seconds.lock();
             let mut response = text(StatusCode::OK, "");
             let exposition = front.0.metrics.exposition(&report, &observed);
@@ -161,7 +181,7 @@ pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Proble
     let call = parts.uri.path();
     match result {
         Ok(value) => {
-            if changes {
+            if changes && call != rpc::PATH {
                 tracing::info!(request_id = %id, call, "done");
             }
             let body = serde_json::to_vec(&value).unwrap_or_default();
@@ -174,7 +194,10 @@ pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Proble
         }
         Err(problem) => {
             let (code, detail) = (&problem.code, &problem.detail);
-            tracing::warn!(request_id = %id, call, code, detail, "refused");
+            // Groups retry their requests and log the final failure themselves.
+            if call != rpc::PATH || !problem.retryable {
+                tracing::warn!(request_id = %id, call, code, detail, "refused");
+            }
             respond(*problem, &id)
         }
     }
@@ -331,6 +354,24 @@ where
     T: Serialize + DeserializeOwned + Send,
     R: Future<Output = Result<T, Box<Problem>>> + Send,
 {
+    let (origin, request) = origin(&front, request);
+    let uri = request.uri().clone();
+    answer(front, request, bound, |front, bytes, deadline| async move {
+        let service = front.service_for(&uri)?;
+        let above = front.0.settings.admin_above_peer;
+        let there = service
+            .router
+            .admin_there(uri.path(), &bytes, &origin, above);
+        if let Some(answer) = there.await {
+            return answer;
+        }
+        run(service, bytes, deadline).await
+    })
+    .await
+}
+
+/// The parts of a request that are forwarded to the leader.
+pub(super) fn origin(front: &Front, request: Request) -> (Origin, Request) {
     let (mut parts, body) = request.into_parts();
     // One id here and at the leader.
     let request_id = front.request_id(&parts);
@@ -341,23 +382,13 @@ where
         forwarded: parts.headers.contains_key(header::FORWARDED_BY),
         deadline: front.0.env.clock.mono() + LIMIT,
     };
-    let path = parts.uri.path().to_owned();
-    let request = Request::from_parts(parts, body);
-    answer(front, request, bound, |front, bytes, deadline| async move {
-        let service = front.service()?;
-        let above = front.0.settings.admin_above_peer;
-        let there = service.router.admin_there(&path, &bytes, &origin, above);
-        if let Some(answer) = there.await {
-            return answer;
-        }
-        run(service, bytes, deadline).await
-    })
-    .await
+    (origin, Request::from_parts(parts, body))
 }
 
 async fn deployment(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
     answer(front, request, BODY, |front, _, _| async move {
-        front.service()?.active_deployment()
+        front.service_for(&uri)?.active_deployment()
     })
     .await
 }

@@ -57,6 +57,8 @@ type Hash = [u8; 32];
 struct Sets {
     client: Vec<Hash>,
     admin: Vec<Hash>,
+    /// The admin tokens themselves, for requests to other nodes.
+    own: Vec<String>,
     peer: Vec<Arc<str>>,
 }
 
@@ -164,6 +166,11 @@ impl Tokens {
         }
     }
 
+    /// One of the admin tokens; `index` wraps around.
+    pub(crate) fn admin_token(&self, index: usize) -> Option<String> {
+        self.sets.load().own.iter().cycle().nth(index).cloned()
+    }
+
     /// The secrets that peers may prove; the first is the one that this node proves itself.
     pub fn peer_secrets(&self) -> Vec<Arc<str>> {
         self.sets.load().peer.clone()
@@ -203,6 +210,7 @@ fn read(host: &Host, dir: &std::path::Path) -> Result<Sets, BadTokens> {
     Ok(Sets {
         client: hashes(lines("client")?),
         admin: hashes(lines("admin")?),
+        own: lines("admin")?,
         peer: lines("peer")?.into_iter().map(Into::into).collect(),
     })
 }

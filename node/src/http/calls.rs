@@ -15,9 +15,10 @@ use axum::{
     routing::{get, patch, post},
 };
 use flower_api::{
-    PartitionId, Revision,
+    Revision,
     wire::{Problem, code, header},
 };
+use flower_engine::partition::Partition;
 use futures::FutureExt;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version,
@@ -33,6 +34,7 @@ use super::{
     body::Bound,
     cors, mutation, names,
     problem::{malformed, method_not_allowed, not_found, only, respond},
+    proxy::{Proxy, is_local},
     query, watch,
 };
 use crate::{
@@ -140,12 +142,37 @@ async fn wrong_method(State(front): State<Front>, request: Request) -> Response 
 pub(super) struct Call {
     pub(super) front: Front,
     pub(super) parts: Parts,
+    pub(super) partition: Partition,
     pub(super) id: String,
     pub(super) subject: &'static str,
     pub(super) deadline: Mono,
 }
 
 impl Call {
+    fn is_local(&self) -> Result<bool, Box<Problem>> {
+        match &*self.front.0.service.load() {
+            Some(service) => is_local(&self.front, service, &self.partition, &self.parts.headers),
+            None => self.service().map(|_| false),
+        }
+    }
+
+    /// The response of another group, or `None` if the call must run here with `body`.
+    async fn proxy(&self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
+        let service = self.service()?;
+        let (bytes, _share) = self.body(std::mem::take(body)).await?;
+        *body = Body::from(bytes.clone());
+        let proxy = Proxy {
+            service: &service,
+            partition: &self.partition,
+            api: Api::Client,
+            parts: &self.parts,
+            body: &bytes,
+            id: &self.id,
+            deadline: self.deadline,
+        };
+        proxy.run().await
+    }
+
     /// The revision that a read must wait for, given the highest one that the client has seen.
     /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
     /// earlier, discarded database and would never arrive.
@@ -235,11 +262,11 @@ pub(super) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
 /// What every call has: an id, its time, credentials, a partition, a log line, metrics.
 pub(super) async fn serve(
     front: Front,
-    kind: Option<CallKind>,
+    mut kind: Option<CallKind>,
     request: Request,
     run: impl AsyncFnOnceSend,
 ) -> Response {
-    let (parts, body) = request.into_parts();
+    let (parts, mut body) = request.into_parts();
     let id = front.request_id(&parts);
     let begun = front.0.env.clock.mono();
     let uri = parts.uri.clone();
@@ -248,10 +275,18 @@ pub(super) async fn serve(
         Some(CallKind::Query) => Span::none(),
         _ => span(&id, &uri),
     };
-    let answer = match prepare(&front, parts, &id) {
-        Ok(call) => run.run(call, body).instrument(scope).await,
-        Err(problem) => Err(problem),
+    let answer = async {
+        let call = prepare(&front, parts, &id)?;
+        if !call.is_local()?
+            && let Some(response) = Box::pin(call.proxy(&mut body)).await?
+        {
+            // The other group counts the call.
+            kind = None;
+            return Ok(response);
+        }
+        run.run(call, body).instrument(scope).await
     };
+    let answer = answer.await;
     if let Err(problem) = &answer
         && problem.status >= 500
     {
@@ -292,15 +327,7 @@ where
 fn prepare(front: &Front, parts: Parts, id: &str) -> Result<Call, Box<Problem>> {
     let subject = front.authenticate(Api::Client, &parts.headers)?;
     let partition = parts.uri.path().split('/').nth(3).unwrap_or_default();
-    if partition != PartitionId::ROOT {
-        let shown: String = partition.chars().take(64).collect();
-        return Err(Box::new(Problem::new(
-            404,
-            code::UNKNOWN_PARTITION,
-            "No such partition",
-            format!("partition '{shown}' does not exist; use '_'"),
-        )));
-    }
+    let partition = crate::partition::parse(partition)?;
     let mut deadline = front.deadline();
     let left = parts.headers.get(names::DEADLINE_MS);
     if let Some(left) = left
@@ -312,6 +339,7 @@ fn prepare(front: &Front, parts: Parts, id: &str) -> Result<Call, Box<Problem>> 
     Ok(Call {
         front: front.clone(),
         parts,
+        partition,
         id: id.to_owned(),
         subject: subject.0,
         deadline,

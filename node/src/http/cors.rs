@@ -9,7 +9,7 @@ use crate::config::CorsOrigins;
 const METHODS: &str = "GET, POST, PATCH";
 const HEADERS: &str = "authorization, content-type, idempotency-key, if-none-match, \
                        last-event-id, flower-read, flower-request-id";
-const EXPOSED: &str = "etag, retry-after, idempotency-key, flower-revision, flower-deployment, \
+const EXPOSED: &str = "etag, retry-after, idempotency-key, flower-revision, flower-group, flower-deployment, \
                        flower-read-served, flower-request-id, flower-replayed, flower-result, \
                        flower-receipt-expires";
 /// How long a browser may remember what a preflight said, seconds.

@@ -12,9 +12,10 @@ use super::{
 };
 
 pub(super) async fn cell(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let ask = body::json(&bytes)?;
-        front.service()?.explain_cell(ask, deadline).await
+        front.service_for(&uri)?.explain_cell(ask, deadline).await
     })
     .await
 }
@@ -25,9 +26,10 @@ pub(super) async fn query(State(front): State<Front>, request: Request) -> Respo
         bytes: front.0.settings.limits.args_bytes + BODY.bytes,
         setting: "FLOWER_LIMIT_ARGS",
     };
+    let uri = request.uri().clone();
     answer(front, request, bound, |front, bytes, deadline| async move {
         let ask = body::json(&bytes)?;
-        front.service()?.explain_query(ask, deadline).await
+        front.service_for(&uri)?.explain_query(ask, deadline).await
     })
     .await
 }

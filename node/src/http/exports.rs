@@ -21,6 +21,7 @@ use super::{
     admin::{BODY, ESCAPED, LIMIT, led},
     auth::Api,
     body::{self, Bound},
+    partitions,
     problem::{malformed, respond, set},
 };
 
@@ -42,7 +43,15 @@ pub(super) async fn export(State(front): State<Front>, request: Request) -> Resp
         let Query(wanted): Query<Wanted> =
             Query::try_from_uri(&parts.uri).map_err(|e| malformed(e.to_string()))?;
         let class = explain::class(wanted.read.as_deref()).map_err(malformed)?;
-        front.service()?.export(wanted.cells, class, deadline).await
+        let service = front.service_for(&parts.uri)?;
+        // Otherwise a backup job from before the first partition would silently omit them.
+        if partitions::scope(&parts.uri)?.is_none() && service.has_named_partitions().await? {
+            return Err(malformed(
+                "this cluster has named partitions, and an export holds only one; choose it with \
+                 --partition NAME, or --partition _ for the default partition",
+            ));
+        }
+        service.export(wanted.cells, class, deadline).await
     };
     match opened.await {
         Err(problem) => respond(*problem, &id),

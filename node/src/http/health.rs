@@ -82,7 +82,7 @@ pub(super) fn judge(
     if leaving {
         return not("shutting down");
     }
-    if !consensus.recovered {
+    if !consensus.recovered && consensus.lifecycle != Lifecycle::Uninitialized {
         return not("replaying the log");
     }
     match consensus.lifecycle {
@@ -136,6 +136,11 @@ impl Front {
                 *inner.lag_seconds.lock() = Some(behind.as_secs_f64());
                 match service.consensus.hangs() {
                     true => Verdict::NotReady("the volume is not responding".into()),
+                    false
+                        if report.lifecycle == Lifecycle::Member && service.awaits_addresses() =>
+                    {
+                        Verdict::NotReady("waiting for group 0 to register this group".into())
+                    }
                     false => judge(&report, behind, leaving, &last),
                 }
             }

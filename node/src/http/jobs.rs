@@ -14,17 +14,19 @@ use super::{
 };
 
 pub(super) async fn summaries(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
     answer(front, request, BODY, |front, _, deadline| async move {
-        let service = front.service()?;
-        service.job_summaries(&*service.reader.view(ReadClass::Fresh, deadline).await?)
+        let service = front.service_for(&uri)?;
+        service.job_summaries(&*service.partition_view(ReadClass::Fresh, deadline).await?.0)
     })
     .await
 }
 
 pub(super) async fn list(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
     answer(front, request, BODY, |front, bytes, deadline| async move {
         front
-            .service()?
+            .service_for(&uri)?
             .list_jobs(body::json(&bytes)?, deadline)
             .await
     })

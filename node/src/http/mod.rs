@@ -20,8 +20,10 @@ mod jobs;
 mod mutation;
 mod names;
 mod pages;
+mod partitions;
 mod plaintext;
 mod problem;
+mod proxy;
 mod query;
 mod server;
 mod unread;
@@ -166,6 +168,7 @@ impl Front {
 
     /// The data is open: serve.
     pub fn run(&self, service: Service) {
+        service.groups.tokens.get_or_init(|| self.0.tokens.clone());
         self.0.service.store(Some(Arc::new(service.clone())));
         self.0
             .stage

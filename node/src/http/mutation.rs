@@ -8,7 +8,7 @@ use axum::{
     response::Response,
 };
 use flower_api::{
-    PartitionId, Revision,
+    Revision,
     wire::{Problem, code, header},
 };
 use flower_engine::{
@@ -56,7 +56,7 @@ async fn run_mutation(call: Call, body: Body) -> Answer {
         .map_err(|e| malformed(format!("the arguments are not valid JSON: {e}")))?;
     let service = call.service()?;
     let scope = Scope {
-        partition: PartitionId::ROOT.to_owned(),
+        partition: call.partition.name().to_owned(),
         subject: call.subject.to_owned(),
     };
     let minted = call.parts.headers.contains_key(names::KEY_MINTED);
@@ -137,7 +137,7 @@ pub(super) async fn receipt(State(front): State<Front>, request: Request) -> Res
 async fn run_receipt(call: Call, _: Body) -> Answer {
     let key: IdempotencyKey = call.last_segment()?.parse()?;
     let scope = Scope {
-        partition: PartitionId::ROOT.to_owned(),
+        partition: call.partition.name().to_owned(),
         subject: call.subject.to_owned(),
     };
     let service = call.service()?;

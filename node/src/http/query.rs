@@ -38,10 +38,7 @@ async fn run_query(call: Call, body: Body) -> Answer {
     if let ReadClass::Session { min } = &mut class {
         *min = call.session_floor(&service, *min);
     }
-    let key = Key {
-        name: name.into(),
-        args: args.into(),
-    };
+    let key = Key::new(&call.partition, &name, args);
     let answer = match service.reader.cached(&key, class) {
         Some(answer) => answer,
         None => {

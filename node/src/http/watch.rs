@@ -14,6 +14,7 @@ use flower_api::{
     watch::{Change, Open, Patched, Query, WatchId},
     wire::{Problem, ReadClass, code, header},
 };
+use flower_engine::partition::Partition;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
@@ -56,17 +57,23 @@ async fn run_open(call: Call, body: Body) -> Answer {
     let wanted: Open = body::json(&bytes)?;
     // Short queries take up many times their bytes of the body: nobody waits with too many.
     service.watches.takes(wanted.queries.len())?;
-    let asks = asks(&wanted.queries, true)?;
+    let asks = asks(&call.partition, &wanted.queries, true)?;
     // Whoever was told a revision never goes back behind it, on whichever node.
     let class = ReadClass::Session { min: from };
-    let view = service.reader.view(class, call.deadline).await?;
-    service.queries.deployment(&view)?;
+    let view = service
+        .reader
+        .view_of(&call.partition, class, call.deadline)
+        .await?;
+    service.queries.deployment_of(&call.partition, &view)?;
     drop(view);
-    let (id, stream) = service.watches.open(Wanted {
-        asks,
-        from,
-        allowed: allowed(&call),
-    })?;
+    let (id, stream) = service.watches.open_in(
+        call.partition.clone(),
+        Wanted {
+            asks,
+            from,
+            allowed: allowed(&call),
+        },
+    )?;
     let mut response = Response::new(Body::new(stream));
     let headers = response.headers_mut();
     let plain = |value| HeaderValue::from_static(value);
@@ -93,7 +100,10 @@ async fn run_change(call: Call, body: Body) -> Answer {
         return pass_on(&call, id, bytes).await;
     }
     let change: Change = body::json(&bytes)?;
-    let add = asks(&change.add, false)?;
+    let add = asks(&call.partition, &change.add, false)?;
+    if !service.watches.is_in(id, &call.partition) {
+        return Err(Box::new(watch::gone()));
+    }
     let remove: Vec<Arc<str>> = change.remove.iter().map(|id| id.as_str().into()).collect();
     let queries = service.watches.change(id, &remove, &add)?;
     let patched = Patched {
@@ -175,7 +185,7 @@ fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
 }
 
 /// The queries, checked. Without an id they have their place, where `placed`.
-fn asks(queries: &[Query], placed: bool) -> Result<Vec<Ask>, Box<Problem>> {
+fn asks(partition: &Partition, queries: &[Query], placed: bool) -> Result<Vec<Ask>, Box<Problem>> {
     let ask = |(at, query): (usize, &Query)| {
         let id = match &query.id {
             Some(id) if (1..=ID_CHARS).contains(&id.len()) => id.clone(),
@@ -193,10 +203,7 @@ fn asks(queries: &[Query], placed: bool) -> Result<Vec<Ask>, Box<Problem>> {
         let has = query.etag.as_ref().filter(|tag| tag.len() <= ETAG_CHARS);
         Ok(Ask {
             id: id.into(),
-            key: Key {
-                name: query.name.as_str().into(),
-                args: args.into(),
-            },
+            key: Key::new(partition, &query.name, args),
             // What is no tag of ours is a result that the client does not have.
             has: has.and_then(|tag| tag.parse().ok()),
         })

@@ -66,6 +66,8 @@ pub struct Observed {
     pub view_oldest_age_seconds: Option<f64>,
     /// Processes killed for want of memory.
     pub oom_kills: Option<u64>,
+    /// Requests that another group answered.
+    pub proxied_requests: Option<u64>,
     /// The feature level of the data directory.
     pub feature_level: Option<u64>,
     /// Timers, cron schedules and queues.

@@ -79,6 +79,12 @@ pub(super) fn gather(report: &Report, observed: &Observed) -> Vec<MetricFamily> 
     stored(&mut scrape, report, observed);
     capacity(&mut scrape, report);
     jobs(&mut scrape, observed);
+    scrape.known("flower_proxied_requests_total", observed.proxied_requests);
+    if let Some(counts) = &report.partitioning {
+        scrape.number("flower_partitions", counts.partitions);
+        scrape.number("flower_partitions_deploying", counts.deploying);
+        scrape.number("flower_partitions_failed", counts.failed);
+    }
     scrape.known("flower_feature_level", observed.feature_level);
     let build = report.deployment.as_ref().and_then(|d| d.build.as_ref());
     let (done, total) = build.map_or((0, 0), |build| (build.done, build.total));

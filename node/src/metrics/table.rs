@@ -378,6 +378,22 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Rows and cells to process in the current build, estimated at its start.",
     ),
+    gauge("flower_partitions", &[], "Named partitions in this group."),
+    gauge(
+        "flower_partitions_deploying",
+        &[],
+        "Named partitions that are switching to the cluster's application.",
+    ),
+    gauge(
+        "flower_partitions_failed",
+        &[],
+        "Named partitions that rejected the application and run an earlier version.",
+    ),
+    counter(
+        "flower_proxied_requests_total",
+        &[],
+        "Requests that this node proxied to another group.",
+    ),
     gauge(
         "flower_feature_level",
         &[],

@@ -84,9 +84,9 @@ fn report() -> Report {
         images_received: 0,
         replayed_entries: 0,
         full_repairs: 0,
-        partitioning: None,
         backup: Some(backup()),
         tls: Some(tls()),
+        partitioning: Some(Default::default()),
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {
@@ -167,6 +167,7 @@ fn observed() -> Observed {
         apply_lag_seconds: Some(0.5),
         view_oldest_age_seconds: Some(0.25),
         oom_kills: Some(0),
+        proxied_requests: Some(3),
         feature_level: Some(1),
         jobs: ["timer", "queue"].map(job_summary).into(),
     }

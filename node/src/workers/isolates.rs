@@ -9,7 +9,7 @@ use flower_api::{Revision, wire::code};
 use flower_engine::{
     BundleError, CallError, Cost, Deadline, Deployment, Evaluated, Isolate, Limits, PatchBuilder,
     ReadSet, Stamp, View, ViewError,
-    deploy::{self, ActiveCache, PageTask},
+    deploy::{self, ActiveCache, Layout, PageTask},
     import::Roots,
     jobs::{Due, Executed},
     js,
@@ -55,8 +55,7 @@ impl Desk {
     }
 }
 
-/// The isolates that a worker keeps, of the deployment that it ran last, and of one that is
-/// being built.
+/// A worker's isolates, at most two. Partitions that run the same bundle share one.
 pub struct Isolates {
     limits: Limits,
     pub(super) desk: Arc<Desk>,
@@ -64,12 +63,14 @@ pub struct Isolates {
     pub(crate) active: ActiveCache,
     /// The leader's clock when the current command was admitted.
     pub(crate) wall_ms: u64,
-    /// With the revision that made the bundle active: one that comes back reads and writes
-    /// other indexes and cells than it did before.
-    kept: Option<(String, Revision, Isolate)>,
-    /// Of the deployment whose build is under way, beside the one that runs; with the revision
-    /// that began the build.
-    building: Option<(String, Revision, Isolate)>,
+    /// The isolate that served the last call.
+    kept: Option<Isolate>,
+    /// Another bundle: one that is being backfilled, or that other partitions run.
+    spare: Option<Isolate>,
+    /// The layout of `_` by hash and activation revision; reading it means reading the bundle.
+    root: Option<(String, Revision, Layout)>,
+    /// Whether this worker has served a named partition.
+    shared: bool,
     cost: Option<Cost>,
 }
 
@@ -98,7 +99,9 @@ impl Isolates {
             active: ActiveCache::default(),
             wall_ms: 0,
             kept: None,
-            building: None,
+            spare: None,
+            root: None,
+            shared: false,
             cost: None,
         }
     }
@@ -185,21 +188,22 @@ impl Isolates {
         stamp: Stamp,
         deadline: &Deadline,
     ) -> Result<deploy::Evaluated, CallError> {
-        let (hash, since) = (&task.deployment.hash, task.deployment.revision);
+        let hash = &task.deployment.hash;
         *self.desk.bundle.lock() = Some(hash.clone());
-        let kept = self.building.take();
-        let kept = kept.filter(|(kept, begun, _)| kept == hash && *begun == since);
-        let (.., isolate) = match kept {
-            Some(kept) => self.building.insert(kept),
-            None => {
-                let deployment = Arc::clone(&task.deployment);
-                let isolate = self.load(deployment)?;
-                self.building.insert((hash.clone(), since, isolate))
-            }
+        if runs(&self.kept, hash) {
+            std::mem::swap(&mut self.kept, &mut self.spare);
+        }
+        let mut isolate = match self
+            .spare
+            .take()
+            .filter(|spare| spare.deployment().hash == *hash)
+        {
+            Some(isolate) => isolate,
+            None => self.load(Arc::clone(&task.deployment))?,
         };
+        isolate.set_layout(Layout::of(&task.deployment))?;
         let done = isolate.build(task, stamp, deadline);
-        // One that failed may be of no use any more.
-        self.building.take_if(|_| done.is_err());
+        self.spare = done.is_ok().then_some(isolate);
         self.desk.note(&done, deadline);
         done
     }
@@ -223,21 +227,18 @@ impl Isolates {
 
     /// Takes the read set of the last call, if it started and then failed.
     pub fn take_failed_reads(&mut self) -> Option<ReadSet> {
-        let (.., isolate) = self.kept.as_mut()?;
-        isolate.take_failed_reads()
+        self.kept.as_mut()?.take_failed_reads()
     }
 
     /// What the last call threw, when it failed as `internal`. For clients only where
     /// [`super::Workers::tell_errors`] says so.
     pub fn thrown(&self) -> Option<&str> {
-        let (.., isolate) = self.kept.as_ref()?;
-        isolate.thrown()
+        self.kept.as_ref()?.thrown()
     }
 
     /// What the last call used, when it failed after it had begun.
     pub fn failed_cost(&self) -> Option<Cost> {
-        let (.., isolate) = self.kept.as_ref()?;
-        isolate.failed_cost()
+        self.kept.as_ref()?.failed_cost()
     }
 
     /// What a bundle declares, learned in a throwaway isolate.
@@ -262,49 +263,71 @@ impl Isolates {
     }
 
     fn isolate(&mut self, view: &dyn View, hash: &str) -> Result<&mut Isolate, CallError> {
+        let layout = self.layout(view, hash)?;
+        if !runs(&self.kept, hash) {
+            let previous = self.kept.take().filter(|_| self.shared);
+            self.kept = self.spare.take_if(|spare| spare.deployment().hash == hash);
+            self.spare = previous.or(self.spare.take());
+        }
+        let isolate = match self.kept.take() {
+            Some(isolate) => isolate,
+            None => self.load(stored(view, hash)?)?,
+        };
+        let isolate = self.kept.insert(isolate);
+        isolate.set_layout(layout)?;
+        isolate.set_wall_clock(self.wall_ms);
+        Ok(isolate)
+    }
+
+    fn layout(&mut self, view: &dyn View, hash: &str) -> Result<Layout, ViewError> {
+        if view.is_named_partition() {
+            self.shared = true;
+            return Layout::read(view, hash);
+        }
         let active = self
             .active
             .get(view)?
             .filter(|(active, _)| **active == *hash);
         let since = active.map_or(Revision(0), |(_, since)| since);
-        let same =
-            |(kept, active, _): &(String, Revision, Isolate)| kept == hash && *active == since;
-        if !self.kept.as_ref().is_some_and(same) {
-            self.kept = None;
-            let deployment = deploy::load(view, hash)?.ok_or_else(|| {
-                ViewError(format!(
-                    "the active deployment {hash} is missing from storage"
-                ))
-            })?;
-            let stored = deployment.revision;
-            let built = self
-                .building
-                .take_if(|(built, begun, _)| built == hash && *begun == stored);
-            let isolate = match built {
-                Some((.., isolate)) => isolate,
-                None => self.load(deployment)?,
-            };
-            self.kept = Some((hash.to_owned(), since, isolate));
+        if let Some((cached, at, layout)) = &self.root
+            && (cached.as_str(), *at) == (hash, since)
+        {
+            return Ok(layout.clone());
         }
-        match &mut self.kept {
-            Some((.., isolate)) => {
-                isolate.set_wall_clock(self.wall_ms);
-                Ok(isolate)
-            }
-            None => Err(CallError::Storage(ViewError(
-                "no JavaScript isolate is available".into(),
-            ))),
+        let deployment = stored(view, hash)?;
+        // A later release may have read other declarations from the same source.
+        for slot in [&mut self.kept, &mut self.spare] {
+            slot.take_if(|old| {
+                old.deployment().hash == hash && old.deployment().manifest != deployment.manifest
+            });
         }
+        let layout = Layout::of(&deployment);
+        self.root = Some((hash.to_owned(), since, layout.clone()));
+        Ok(layout)
     }
 
     /// After a call: an isolate that has served long or badly is dropped.
     pub(super) fn settle(&mut self) {
         let mut heap = 0;
-        for kept in [&mut self.kept, &mut self.building] {
-            kept.take_if(|(.., isolate)| isolate.must_recycle());
-            heap += kept.as_ref().map_or(0, |(.., i)| i.heap_bytes());
+        for kept in [&mut self.kept, &mut self.spare] {
+            kept.take_if(|isolate| isolate.must_recycle());
+            heap += kept.as_ref().map_or(0, Isolate::heap_bytes);
         }
         self.desk.heap_bytes.store(heap, Ordering::Relaxed);
         *self.desk.bundle.lock() = None;
     }
+}
+
+fn runs(slot: &Option<Isolate>, hash: &str) -> bool {
+    slot.as_ref()
+        .is_some_and(|isolate| isolate.deployment().hash == hash)
+}
+
+fn stored(view: &dyn View, hash: &str) -> Result<Arc<Deployment>, ViewError> {
+    let missing = || {
+        ViewError(format!(
+            "the active deployment {hash} is missing from storage"
+        ))
+    };
+    deploy::load(view, hash)?.ok_or_else(missing)
 }

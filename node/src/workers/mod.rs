@@ -259,6 +259,10 @@ impl Workers {
         }
     }
 
+    pub(crate) fn queue_limit(&self) -> usize {
+        self.0.queue
+    }
+
     /// Fails with `overloaded` if the queue is full.
     pub(crate) fn admit(&self, purpose: Purpose) -> Result<(), Box<Problem>> {
         match self.0.pool.lock().waiting(purpose, 1) > self.0.queue {

@@ -1,5 +1,4 @@
-//! Keys of the state. Every key of a partition's data begins with the partition and a kind,
-//! so that several partitions and kinds can share a table later. Text parts end in NUL.
+//! Keys of the state. Data keys start with their partition, and text parts end in NUL.
 
 use std::fmt;
 

@@ -48,6 +48,11 @@ pub trait View: Send + Sync {
         direction: Direction,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), ViewError>;
+
+    /// Whether this is the view of a partition other than `_`.
+    fn is_named_partition(&self) -> bool {
+        false
+    }
 }
 
 /// One write: a value, or a deletion.

@@ -22,7 +22,11 @@ impl ActiveCache {
     pub fn get(&mut self, view: &dyn View) -> Result<Option<(Arc<str>, Revision)>, ViewError> {
         let record = view.get(Space::Meta, meta::ACTIVE)?;
         if record != self.record {
-            self.parsed = super::active(view)?.map(|(hash, since, _)| (hash.into(), since));
+            self.parsed = record
+                .as_deref()
+                .map(super::record::decode_active)
+                .transpose()?
+                .map(|active| (active.hash.into(), active.revision));
             self.record = record;
         }
         Ok(self.parsed.clone())

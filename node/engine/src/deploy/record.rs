@@ -8,7 +8,7 @@ use flower_api::{Revision, manifest::Manifest};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::Deployment;
+use super::{Deployment, Layout, layout};
 use crate::{
     data::{
         key::{Space, meta},
@@ -56,9 +56,12 @@ pub(super) fn read_active(
     let Some(value) = view.get(Space::Meta, meta::ACTIVE)? else {
         return Ok(None);
     };
-    let active: Active = serde_json::from_slice(&value)
-        .map_err(|e| damaged("the record of the active deployment", e))?;
+    let active = decode_active(&value)?;
     Ok(Some((active.hash, active.revision, active.managed_by)))
+}
+
+pub(super) fn decode_active(value: &[u8]) -> Result<Active, ViewError> {
+    serde_json::from_slice(value).map_err(|e| damaged("the record of the active deployment", e))
 }
 
 pub(super) fn encode_active(active: &Active) -> Bytes {
@@ -93,6 +96,15 @@ pub(super) fn read_bundle(
     let Some(value) = view.get(Space::Deploy, hash.as_bytes())? else {
         return Ok(None);
     };
+    if value.get(8) != Some(&layout::FORMAT) {
+        return Ok(Some(Arc::new(decode_bundle(hash, &value)?)));
+    }
+    let mut deployment = layout::load_shared(view, hash)?;
+    Layout(value).apply(&mut deployment)?;
+    Ok(Some(Arc::new(deployment)))
+}
+
+pub(super) fn decode_bundle(hash: &str, value: &[u8]) -> Result<Deployment, ViewError> {
     let what = format!("the bundle {hash}");
     let (revision, body) = value
         .split_first_chunk::<8>()
@@ -105,7 +117,7 @@ pub(super) fn read_bundle(
         None => return Err(damaged(&what, "the record is truncated")),
     };
     let stored: Stored = serde_json::from_slice(json).map_err(|e| damaged(&what, e))?;
-    Ok(Some(Arc::new(Deployment {
+    Ok(Deployment {
         hash: hash.to_owned(),
         source: stored.source.into(),
         manifest: stored.manifest,
@@ -114,5 +126,5 @@ pub(super) fn read_bundle(
         #[cfg(feature = "planted")]
         planted: None,
         revision: Revision(u64::from_be_bytes(*revision)),
-    })))
+    })
 }

@@ -3,10 +3,14 @@
 //! Each count is split into shards, chosen by revision. Mutations that run concurrently have
 //! consecutive revisions, so they do not conflict on it. A single shard can be negative.
 
+use std::ops::Bound;
+
 use bytes::Bytes;
 use flower_api::{Revision, export::Row, jobs::Job};
 
-use crate::{PatchBuilder, Space, View, ViewError, admin::import::ImportError, data::key::meta};
+use crate::{
+    Direction, PatchBuilder, Space, View, ViewError, admin::import::ImportError, data::key::meta,
+};
 
 const SHARDS: u64 = 16;
 
@@ -62,9 +66,20 @@ fn keys(table: &str) -> impl Iterator<Item = Vec<u8>> {
 }
 
 pub(super) fn total(view: &dyn View, table: &str) -> Result<Counts, ViewError> {
-    keys(table).try_fold(Counts::default(), |sum, key| {
-        sum.plus(view.get(Space::Meta, &key)?)
-    })
+    let [first, last] = [0, SHARDS - 1].map(|shard| key(table, Revision(shard)));
+    let (from, to) = (Bound::Included(&first[..]), Bound::Included(&last[..]));
+    let mut shards = Vec::new();
+    view.scan(
+        Space::Meta,
+        from,
+        to,
+        Direction::Forward,
+        &mut |_, shard| {
+            shards.push(Some(Bytes::copy_from_slice(shard)));
+            true
+        },
+    )?;
+    shards.into_iter().try_fold(Counts::default(), Counts::plus)
 }
 
 pub(super) fn clear(patch: &mut PatchBuilder, table: &str) {

@@ -48,6 +48,7 @@ pub struct Isolate {
     slot: Slot,
     meter: Rc<Meter>,
     deployment: Arc<Deployment>,
+    layout: deploy::Layout,
     limits: Limits,
     calls: u32,
     wall_ms: Option<u64>,
@@ -73,6 +74,7 @@ impl Isolate {
             engine,
             slot,
             meter,
+            layout: deploy::Layout::of(&deployment),
             deployment,
             limits: *limits,
             calls: 0,
@@ -82,6 +84,23 @@ impl Isolate {
             failed_reads: None,
             failed_cost: None,
         })
+    }
+
+    /// The loaded deployment.
+    pub fn deployment(&self) -> &Deployment {
+        &self.deployment
+    }
+
+    /// Switches to the indexes and cells of another deployment of the same bundle.
+    ///
+    /// # Errors
+    /// If the layout is corrupt.
+    pub fn set_layout(&mut self, layout: deploy::Layout) -> Result<(), crate::ViewError> {
+        if self.layout != layout {
+            layout.apply(Arc::make_mut(&mut self.deployment))?;
+            self.layout = layout;
+        }
+        Ok(())
     }
 
     /// Evaluates a query. An empty text stands for no arguments.

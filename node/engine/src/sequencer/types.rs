@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flower_api::{
-    Revision,
+    PartitionId, Revision,
     export::{Imported, Step},
     features::FeatureLevel,
     jobs::Changed,
@@ -21,6 +21,7 @@ use crate::{
     deploy::{Hopeless, PageEnd},
     jobs::{Command, Due},
     limits::Stamp,
+    partition::{self, Floor, Partition},
     txn::{
         reads::ReadSet,
         receipt::{Fingerprint, IdempotencyKey, Receipt, Scope},
@@ -155,6 +156,10 @@ pub enum Work {
         /// End a build instead, if it is the one that is under way.
         hopeless: Option<Hopeless>,
     },
+    /// Run a command in a named partition. Mutations name their partition themselves.
+    In(Partition, Box<Work>),
+    /// Change the group's partitions.
+    Partitions(Arc<partition::Command>),
     /// Set a mark.
     Mark(Mark),
     /// Do a step of an import.
@@ -169,11 +174,38 @@ pub enum Work {
 }
 
 impl Work {
+    /// This command, applied to `partition`.
+    #[must_use]
+    pub fn within(self, partition: &Partition) -> Self {
+        match partition.is_root() {
+            true => self,
+            false => Self::In(partition.clone(), Box::new(self)),
+        }
+    }
+
+    /// The command without [`Self::In`].
+    pub fn inner(&self) -> &Self {
+        match self {
+            Self::In(_, inner) => inner,
+            _ => self,
+        }
+    }
+
+    /// The name of the partition that it runs in.
+    pub fn partition(&self) -> &str {
+        match self {
+            Self::Mutate(call) => &call.scope.partition,
+            Self::In(partition, _) => partition.name(),
+            _ => PartitionId::ROOT,
+        }
+    }
+
     /// Kind of the entry that carries it.
     pub fn kind(&self) -> EntryKind {
         match self {
             Self::Mutate(_) | Self::Fire(_) | Self::Jobs(_) => EntryKind::Mutations,
-            Self::Deploy { .. } | Self::Build { .. } => EntryKind::Deploy,
+            Self::Deploy { .. } | Self::Build { .. } | Self::Partitions(_) => EntryKind::Deploy,
+            Self::In(_, inner) => inner.kind(),
             Self::Mark(_) => EntryKind::Mark,
             Self::Import(_) => EntryKind::Import,
             Self::Trim { .. } => EntryKind::Trim,
@@ -188,19 +220,24 @@ impl Work {
                 manifest: Some(manifest),
                 ..
             }) => manifest.feature_level(),
+            Self::Partitions(_) => FeatureLevel::PARTITIONS,
             _ => FeatureLevel::BASE,
         }
     }
 
-    /// The revision above which it draws: an import brings rows with ids that were made of the
-    /// revisions up to its own, which must not be made again.
-    pub(super) fn above(&self) -> Revision {
-        match self {
+    /// The counters that the sequencer must reach first. Imported and moved rows have ids made
+    /// from another group's revisions, which must not be assigned again.
+    pub(super) fn floor(&self) -> Floor {
+        match self.inner() {
             Self::Import(Import {
                 step: Step::Begin(header),
                 ..
-            }) => header.revision,
-            _ => Revision(0),
+            }) => Floor {
+                revision: header.revision,
+                ..Floor::default()
+            },
+            Self::Partitions(command) => command.floor(),
+            _ => Floor::default(),
         }
     }
 

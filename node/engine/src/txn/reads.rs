@@ -63,6 +63,27 @@ impl ReadSet {
         self.windows.iter()
     }
 
+    /// Translates the keys and the range bounds. `bound` must preserve their order.
+    pub(crate) fn map(
+        mut self,
+        key: impl Fn(Space, &Bytes) -> Bytes,
+        bound: impl Fn(Space, Option<&[u8]>) -> Bytes,
+    ) -> Self {
+        let mut replace = |new: Bytes, old: &mut Bytes| {
+            self.bytes += new.len().saturating_sub(old.len()) as u64;
+            *old = new;
+        };
+        for (space, old) in &mut self.records {
+            replace(key(*space, old), old);
+        }
+        for Window { space, from, to } in &mut self.windows {
+            replace(bound(*space, Some(from)), from);
+            replace(bound(*space, to.as_deref()), to.get_or_insert_default());
+        }
+        self.records.sort_unstable();
+        self
+    }
+
     /// Bytes that it occupies, estimated.
     pub fn bytes(&self) -> u64 {
         self.bytes

@@ -300,12 +300,31 @@ fn floor_ms(key: &IdempotencyKey, created_ms: u64) -> u64 {
 /// Writes a receipt and its entry by age into the mutation's patch.
 pub fn record(patch: &mut PatchBuilder, scope: &Scope, key: &IdempotencyKey, receipt: &Receipt) {
     let record_key = scope.record_key(key);
-    let mut by_age = receipt.until_ms.to_be_bytes().to_vec();
-    by_age.extend_from_slice(&record_key);
-    let mut floor = receipt.revision.0.to_be_bytes().to_vec();
-    floor.extend_from_slice(&floor_ms(key, receipt.created_ms).to_be_bytes());
+    let (by_age, floor) = expiry(&record_key, key, receipt);
     patch.put(Space::Receipts, record_key, receipt.encode());
     patch.put(Space::ReceiptsByAge, by_age, floor);
+}
+
+/// The key and value of a receipt's entry in the expiry index.
+fn expiry(record_key: &[u8], key: &IdempotencyKey, receipt: &Receipt) -> (Vec<u8>, Vec<u8>) {
+    let floor = [receipt.revision.0, floor_ms(key, receipt.created_ms)];
+    (
+        [&receipt.until_ms.to_be_bytes(), record_key].concat(),
+        floor.map(u64::to_be_bytes).concat(),
+    )
+}
+
+/// Like [`expiry`], for a receipt in its stored form.
+pub(crate) fn stored_expiry(
+    record_key: &[u8],
+    value: &[u8],
+) -> Result<(Vec<u8>, Vec<u8>), ViewError> {
+    let key = record_key
+        .rsplit(|byte| *byte == 0)
+        .next()
+        .unwrap_or_default();
+    let key = IdempotencyKey(String::from_utf8_lossy(key).into_owned());
+    Ok(expiry(record_key, &key, &Receipt::decode(value)?))
 }
 
 /// What is stored under a key.

@@ -12,6 +12,7 @@ use flower_api::{
     Revision,
     wire::{Problem, ReadClass, code},
 };
+use flower_engine::partition::Partition;
 use flower_store::StateView;
 
 use crate::{
@@ -93,6 +94,36 @@ impl Reader {
         Ok(self.consensus.view())
     }
 
+    /// Like [`Self::view`], but fails unless the group serves `partition` in that view.
+    pub(crate) async fn view_of(
+        &self,
+        partition: &Partition,
+        class: ReadClass,
+        deadline: Mono,
+    ) -> Result<Arc<StateView>, Box<Problem>> {
+        if partition.is_root() {
+            return self.view(class, deadline).await;
+        }
+        let view = tokio::select! {
+            biased;
+            view = self.view(class, deadline) => view?,
+            // A session revision from the partition's next group may never be reached here.
+            Err(problem) = self.until_gone(partition), if matches!(class, ReadClass::Session { .. }) => return Err(problem),
+        };
+        self.queries.check_owner(partition, &view)?;
+        Ok(view)
+    }
+
+    async fn until_gone(&self, partition: &Partition) -> Result<(), Box<Problem>> {
+        let mut applied = self.consensus.applied();
+        applied.mark_changed();
+        while applied.changed().await.is_ok() {
+            self.queries
+                .check_owner(partition, &self.consensus.view())?;
+        }
+        Ok(())
+    }
+
     /// Waits until all that counts of the log is applied again after a start. Only a leader with a
     /// quorum can tell, and there may be none for long. What is applied already is a whole state
     /// that the group had, and `local` asks for no more.
@@ -123,10 +154,7 @@ impl Reader {
         class: ReadClass,
         deadline: Mono,
     ) -> Result<Answer, Box<Problem>> {
-        let key = Key {
-            name: name.into(),
-            args: args.into(),
-        };
+        let key = Key::new(&Partition::ROOT, name, args);
         self.query_key(&key, share, class, deadline).await
     }
 
@@ -149,7 +177,7 @@ impl Reader {
         class: ReadClass,
         deadline: Mono,
     ) -> Result<Answer, Box<Problem>> {
-        let view = self.view(class, deadline).await?;
+        let view = self.view_of(&key.split().0, class, deadline).await?;
         Self::answer(self.queries.answer(key, share, view, deadline).await?)
     }
 

@@ -9,9 +9,11 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{
+    ViewError,
     deploy::{self, Hopeless, PageEnd},
     derived::PAGE_ROWS,
     lane::{Reply, Work},
+    partition::{Partition, catalog::List},
 };
 use tokio::sync::Notify;
 
@@ -42,6 +44,9 @@ const LEAST_ROWS: u64 = 32;
 /// busy machine has little of it.
 const HOPELESS: u32 = 3;
 
+/// Backfills considered at a time. Those of partitions that are being moved are skipped.
+const CANDIDATES: usize = 128;
+
 /// Drives builds. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Builder {
@@ -57,6 +62,7 @@ impl Builder {
             consensus: consensus.clone(),
             router: router.clone(),
             work: work.clone(),
+            partition: Partition::ROOT,
             pace: Pace::of(Revision::default()),
         };
         env.tasks.spawn("builder", task.run());
@@ -74,6 +80,8 @@ struct Task {
     consensus: Consensus,
     router: Router,
     work: Arc<Notify>,
+    /// The partition that `pace` applies to.
+    partition: Partition,
     pace: Pace,
 }
 
@@ -104,33 +112,51 @@ impl Task {
         }
     }
 
-    /// Where the build under way stands, when there is one.
+    /// The next backfill to work on: that of `_`, then those of the named partitions in order.
     fn pending(&self) -> Result<Option<Stand>, Fatal> {
-        let pending = deploy::pending(&*self.consensus.view());
-        let pending = pending.map_err(|error| Fatal::new(error.to_string()))?;
-        Ok(pending.map(|build| Stand {
-            since: build.since,
-            done: build.done,
-        }))
+        let view = &*self.consensus.view();
+        let find = || {
+            let named = List::Backfilling.first(view, CANDIDATES)?;
+            for partition in std::iter::once(Partition::ROOT).chain(named) {
+                if partition.refusal(view)?.is_none()
+                    && let Some(build) = deploy::pending(&partition.within(view))?
+                {
+                    return Ok(Some(Stand {
+                        partition,
+                        since: build.since,
+                        done: build.done,
+                    }));
+                }
+            }
+            Ok(None)
+        };
+        find().map_err(|error: ViewError| Fatal::new(error.to_string()))
     }
 
     /// Has one page made, and learns from what became of it.
     async fn page(&mut self, stand: Stand) {
-        if self.pace.since != stand.since {
+        if self.pace.since != stand.since || self.partition != stand.partition {
+            self.partition = stand.partition.clone();
             self.pace = Pace::of(stand.since);
         }
         let work = self.pace.work(self.consensus.no_room_to_build().await);
         let begun = self.env.clock.mono();
         let deadline = begun + PAGE_LIMIT;
-        match self.router.lead(work, deadline).await {
+        match self
+            .router
+            .lead(work.within(&stand.partition), deadline)
+            .await
+        {
             Ok(Reply::Built(end)) => {
                 let moved = !matches!(self.pending(), Ok(Some(now)) if now == stand);
                 self.pace.made(self.env.clock.mono() - begun, moved);
                 match end {
                     Some(PageEnd::Active) => {
-                        tracing::info!("build finished; the deployment is active")
+                        tracing::info!(partition = %stand.partition, "build finished; the deployment is active")
                     }
-                    Some(PageEnd::Failed(why)) => tracing::warn!(why, "the build failed"),
+                    Some(PageEnd::Failed(why)) => {
+                        tracing::warn!(partition = %stand.partition, why, "the build failed")
+                    }
                     Some(PageEnd::Going) | None => {}
                 }
             }
@@ -153,8 +179,9 @@ fn is_budget(problem: &Problem) -> bool {
 }
 
 /// Where a build stands.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 struct Stand {
+    partition: Partition,
     /// Revision that began it: no other build has the same.
     since: Revision,
     /// Rows that it is past.

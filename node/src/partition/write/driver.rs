@@ -3,7 +3,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -14,11 +14,12 @@ use flower_engine::{
     key::meta,
     sequencer::{Drawn, Effect, Event, JobId, Lane, Now, Prepared, Refusal, Reply, Ticket, Work},
 };
+use parking_lot::Mutex;
 use rand::RngCore;
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::Span;
 
-use super::{Deferred, Writer, WriterParts, prepare, proposer::ToPropose};
+use super::{Deferred, Writer, WriterParts, prepare, proposer::ToPropose, tracker::Tracker};
 use crate::{
     consensus::Leadership,
     env::{Fatal, Mono},
@@ -49,6 +50,7 @@ fn record_key(work: &Work) -> Option<Bytes> {
 /// The sequencer and its callers.
 pub(super) struct Driver {
     pub lane: Lane,
+    pub tracker: Weak<Mutex<Tracker>>,
     parts: WriterParts,
     writer: Writer,
     waiting: BTreeMap<Ticket, Waiting>,
@@ -74,6 +76,7 @@ impl Driver {
     ) -> Self {
         Self {
             lane,
+            tracker: Weak::new(),
             leadership: parts.consensus.leadership(),
             parts,
             writer,
@@ -116,6 +119,9 @@ impl Driver {
         let (revision, stamp_ms) = read().map_err(|e: ViewError| Fatal::new(e.to_string()))?;
         let role = format!("leadership {}", lead.term());
         let seed = self.parts.env.seeds.child(&role).rng().next_u64();
+        if let Some(tracker) = self.tracker.upgrade() {
+            tracker.lock().incomplete = Some("the leader changed; retry the move");
+        }
         self.led = Some(lead);
         self.epoch += 1;
         self.step(Event::LeaderGained {
@@ -186,6 +192,9 @@ impl Driver {
                     let mutations = entry.patches.len().saturating_sub(1);
                     self.parts.metrics.batch(mutations, entry.size());
                 }
+                if let Some(tracker) = self.tracker.upgrade() {
+                    tracker.lock().note(&entry);
+                }
                 let to_propose = ToPropose {
                     lead,
                     epoch: self.epoch,
@@ -252,7 +261,7 @@ impl Driver {
         let (workers, writer) = (&self.parts.workers, self.writer.clone());
         let span = record_key(&work).and_then(|key| self.spans.get(&key).cloned());
         let request = Request {
-            wall: match *work {
+            wall: match work.inner() {
                 Work::Mutate(_) | Work::Fire(_) => workers.call_limit(),
                 _ => workers.backfill_limit(),
             },

@@ -11,6 +11,7 @@ mod proposer;
 pub(crate) mod relay;
 pub mod route;
 pub(crate) mod scheduler;
+pub(crate) mod tracker;
 
 use std::sync::Arc;
 

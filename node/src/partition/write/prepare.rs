@@ -26,6 +26,7 @@ mod build;
 mod features;
 mod import;
 mod jobs;
+mod partitions;
 
 pub use import::{LAST_REVISION, not_empty};
 
@@ -45,7 +46,24 @@ pub fn prepare(
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
     isolates.wall_ms = drawn.wall_ms;
+    partitions::confine(&view, work, |view| {
+        evaluate(isolates, view, work, drawn, retention_ms, deadline)
+    })
+}
+
+fn evaluate(
+    isolates: &mut Isolates,
+    view: Arc<dyn View>,
+    work: &Work,
+    drawn: Drawn,
+    retention_ms: u64,
+    deadline: &Deadline,
+) -> Result<Outcome, ViewError> {
     let alone = match work {
+        Work::In(_, inner) => {
+            return evaluate(isolates, view, inner, drawn, retention_ms, deadline);
+        }
+        Work::Partitions(command) => partitions::execute(&*view, command, drawn),
         Work::Fire(due) => return jobs::fire(isolates, view, due, drawn, deadline),
         Work::Jobs(command) => return jobs::execute(view, command, drawn),
         Work::Mutate(call) => return mutate(isolates, view, call, drawn, retention_ms, deadline),

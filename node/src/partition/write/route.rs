@@ -418,7 +418,7 @@ fn unanswered(leader: &LeaderInfo, at: &str) -> Problem {
 }
 
 /// A refusal after an attempt whose outcome is not known does not make it known.
-fn still(problem: Box<Problem>, maybe: bool) -> Box<Problem> {
+pub(crate) fn still(problem: Box<Problem>, maybe: bool) -> Box<Problem> {
     let keyed = [code::KEY_REUSED, code::KEY_EXPIRED];
     if maybe && !keyed.contains(&&problem.code[..]) {
         Box::new(problem.unknown())
@@ -429,7 +429,7 @@ fn still(problem: Box<Problem>, maybe: bool) -> Box<Problem> {
 
 /// The same for the refusal of another node. A declared fault under the caller's own key is
 /// none: it is kept, so the leader has judged all attempts.
-fn doubtful(answer: Answer, minted: bool) -> Answer {
+pub(crate) fn doubtful(answer: Answer, minted: bool) -> Answer {
     if answer.status.is_success() {
         return answer;
     }

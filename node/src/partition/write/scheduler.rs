@@ -1,20 +1,21 @@
 //! Submits due timers and cron runs to the sequencer while this node leads.
 //!
-//! The schedule lives in the state; memory holds only the runs in progress. If the application
-//! declares no timers, this task sleeps until the next deployment or election.
+//! Timers live in the state; memory holds the runs in progress and one due time per partition. If
+//! the application declares no timers, this task sleeps until the next deployment or election.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+mod agenda;
 
-use flower_api::{Revision, jobs::Kind, wire::code};
+use std::{sync::Arc, time::Duration};
+
+use flower_api::wire::code;
 use flower_engine::{
-    Deployment, Space, View, ViewError,
-    deploy::{self, ActiveCache},
-    jobs::{self, Command, Due},
-    key::meta,
+    ViewError,
+    jobs::Command,
     sequencer::{Reply, Work},
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 
+use self::agenda::{Agenda, Run};
 use super::route::Router;
 use crate::{
     consensus::Consensus,
@@ -69,7 +70,7 @@ impl Scheduler {
     async fn lead(&self) -> Result<(), ViewError> {
         let (mut applied, mut deployments) =
             (self.consensus.applied(), self.consensus.deployments());
-        let (mut schedule, mut runs) = (Schedule::default(), FuturesUnordered::new());
+        let (mut agenda, mut runs) = (Agenda::default(), FuturesUnordered::new());
         let mut width = MIN_RUNS;
         loop {
             let index = applied
@@ -78,22 +79,25 @@ impl Scheduler {
                 .map_or(0, |at| at.index);
             let deploying = index < *deployments.borrow_and_update();
             let now = self.env.clock.wall_ms();
-            let room = width.saturating_sub(runs.len());
-            let (due, next) = schedule.take_due(&*self.consensus.view(), now, room)?;
-            for due in due {
-                runs.push(async move { (self.fire(&due).await, due) });
+            let view = self.consensus.view();
+            agenda.follow(&*view, index, self.consensus.recent(), now)?;
+            for run in agenda.take_due(&*view, now, width.saturating_sub(runs.len()))? {
+                runs.push(async move { (self.fire(&run).await, run) });
             }
-            let sleep = Duration::from_millis(next.map_or(0, |at| (at - now).min(MAX_SLEEP_MS)));
+            drop(view);
+            let next = agenda.next().filter(|_| runs.len() < width);
+            let sleep_ms = next.unwrap_or(0).saturating_sub(now).clamp(1, MAX_SLEEP_MS);
+            let sleep = Duration::from_millis(sleep_ms);
             let mut finished = tokio::select! {
                 biased;
                 Some(run) = runs.next() => Some(run),
                 Ok(()) = deployments.changed() => None,
-                Ok(()) = applied.changed(), if deploying || schedule.deployment.is_some() => None,
+                Ok(()) = applied.changed(), if deploying || agenda.has_timers => None,
                 () = self.env.sleep(sleep), if next.is_some() => None,
                 else => return Ok(()),
             };
-            while let Some((ran, due)) = finished {
-                schedule.running.remove(&due);
+            while let Some((ran, run)) = finished {
+                agenda.finish(&run);
                 width = match ran {
                     Ran::Committed => (width + 1).min((self.queue / 4).clamp(1, MAX_RUNS)),
                     Ran::OverBudget => MIN_RUNS,
@@ -104,8 +108,11 @@ impl Scheduler {
         }
     }
 
-    async fn fire(&self, due: &Due) -> Ran {
-        let submit = |work| self.router.lead(work, self.env.clock.mono() + RUN_LIMIT);
+    async fn fire(&self, (partition, due): &Run) -> Ran {
+        let submit = |work: Work| {
+            self.router
+                .lead(work.within(partition), self.env.clock.mono() + RUN_LIMIT)
+        };
         if !self.consensus.without_room().is_empty() {
             return self.pause().await;
         }
@@ -120,7 +127,7 @@ impl Scheduler {
             Err(problem) if problem.retryable => return self.pause().await,
             Err(problem) => problem,
         };
-        tracing::warn!(target: "app", function = due.name, timer = due.id, "{}", problem.detail);
+        tracing::warn!(target: "app", %partition, function = due.name, timer = due.id, "{}", problem.detail);
         self.metrics.timers.failed();
         match submit(Work::Jobs(Command::Fail(due.clone(), problem.detail))).await {
             Ok(_) if problem.code == code::BUDGET => Ran::OverBudget,
@@ -133,57 +140,4 @@ impl Scheduler {
         self.env.sleep(RETRY).await;
         Ran::Other
     }
-}
-
-#[derive(Default)]
-struct Schedule {
-    active: ActiveCache,
-    loaded: Option<(Arc<str>, Revision)>,
-    /// The active deployment, if it declares timers.
-    deployment: Option<Arc<Deployment>>,
-    running: BTreeSet<Due>,
-}
-
-impl Schedule {
-    /// Marks up to `room` due timers as running and returns them, with the next time to look.
-    fn take_due(
-        &mut self,
-        view: &dyn View,
-        now: u64,
-        room: usize,
-    ) -> Result<(Vec<Due>, Option<u64>), ViewError> {
-        let active = self.active.get(view)?;
-        if active != self.loaded {
-            self.deployment = deploy::current(view)?.filter(|d| timers(d).next().is_some());
-            self.loaded = active;
-        }
-        let (mut found, mut next) = (Vec::new(), None::<u64>);
-        if let Some(deployment) = &self.deployment
-            && room > 0
-            && view.get(Space::Meta, meta::IMPORTING)?.is_none()
-        {
-            for name in timers(deployment) {
-                let limit = found.len() + room;
-                jobs::upcoming(view, deployment, name, |due| {
-                    if due.at > now {
-                        next = Some(next.map_or(due.at, |at| at.min(due.at)));
-                        return false;
-                    }
-                    if !self.running.contains(&due) {
-                        found.push(due);
-                    }
-                    found.len() < limit
-                })?;
-            }
-        }
-        found.sort();
-        found.truncate(room);
-        self.running.extend(found.iter().cloned());
-        Ok((found, next))
-    }
-}
-
-fn timers(deployment: &Deployment) -> impl Iterator<Item = &String> {
-    let all = deployment.manifest.jobs.iter();
-    all.filter_map(|(name, declaration)| (declaration.kind != Kind::Queue).then_some(name))
 }

@@ -22,6 +22,10 @@ impl Overlay {
 }
 
 impl View for Overlay {
+    fn is_named_partition(&self) -> bool {
+        self.base.is_named_partition()
+    }
+
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         for patch in self.patches.iter().rev() {
             if let Some(found) = patch.get(space, key) {

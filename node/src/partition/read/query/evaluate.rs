@@ -38,7 +38,7 @@ impl Queries {
             deployment: deployment.clone(),
             view: view.clone(),
         };
-        let work = self.job(Arc::new(query));
+        let work = self.job(Arc::new(query))?;
         let run = self
             .0
             .workers
@@ -75,7 +75,7 @@ impl Queries {
             queries.board().land(key, flight, landed);
             drop(share);
         };
-        let submit = |()| workers.submit(request, self.job(query.clone()), done);
+        let submit = |()| workers.submit(request, self.job(query.clone())?, done);
         if let Err(problem) = workers.admit(Purpose::Query).and_then(submit) {
             self.board().land(&query.key, flight, Err(problem));
         }
@@ -84,17 +84,23 @@ impl Queries {
     fn job(
         &self,
         query: Arc<Evaluation>,
-    ) -> impl FnOnce(&mut Isolates, &Deadline) -> Evaluated + use<> {
+    ) -> Result<impl FnOnce(&mut Isolates, &Deadline) -> Evaluated + use<>, Box<Problem>> {
+        let place = self
+            .0
+            .fairness
+            .enter(&query.key.split().0, self.0.workers.queue_limit())?;
         self.0.evaluations.fetch_add(1, Ordering::Relaxed);
         let queries = self.clone();
-        move |isolates, deadline| {
+        Ok(move |isolates: &mut Isolates, deadline: &Deadline| {
+            drop(place);
+            let (partition, name) = query.key.split();
             let env = &queries.0.env;
             let call = Call {
                 hash: &query.deployment,
                 purpose: Purpose::Query,
-                name: &query.key.name,
+                name,
                 args: &query.key.args,
-                view: query.view.clone(),
+                view: partition.view(query.view.clone()),
                 stamp: read_stamp(env, "query", query.view.revision()),
             };
             let (result, reads) = match isolates.evaluate(call, deadline) {
@@ -106,8 +112,9 @@ impl Queries {
                 }
                 Err(CallError::Storage(error)) => return Err(unreadable(&env.tasks, &error)),
             };
+            let reads = reads.map(|reads| partition.reads(reads));
             Ok(Arc::new(Outcome::new(&query.key, result, reads)))
-        }
+        })
     }
 }
 

@@ -4,6 +4,7 @@
 
 mod canonical;
 mod evaluate;
+mod fairness;
 mod pace;
 
 use std::{
@@ -15,7 +16,7 @@ use std::{
 };
 
 use flower_api::wire::{Problem, code};
-use flower_engine::deploy::ActiveCache;
+use flower_engine::{deploy::ActiveCache, partition::Partition};
 use flower_store::StateView;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
@@ -39,6 +40,7 @@ pub use super::shared::cache::CacheStats;
 pub use super::shared::key::{Etag, Key, Outcome, is_named};
 pub use canonical::canonical;
 use evaluate::Evaluation;
+use fairness::Fairness;
 use pace::Pace;
 
 /// How long an evaluation for watches may wait for a worker.
@@ -57,6 +59,7 @@ struct Inner {
     /// Evaluations for watches at a time.
     room: Arc<Semaphore>,
     pace: Mutex<Pace>,
+    fairness: Fairness,
     evaluations: AtomicU64,
 }
 
@@ -81,6 +84,7 @@ impl Queries {
             active: Mutex::default(),
             room: Arc::new(Semaphore::new(room)),
             pace: Mutex::new(Pace::default()),
+            fairness: Fairness::default(),
             evaluations: AtomicU64::new(0),
         }))
     }
@@ -97,7 +101,7 @@ impl Queries {
 
     /// The cached result of `key` in `view`, unless it is an error.
     pub(crate) fn cached(&self, key: &Key, view: &StateView) -> Option<Answered> {
-        let deployment = self.deployment(view).ok()?;
+        let deployment = self.deployment_of(&key.split().0, view).ok()?;
         let mut board = self.board();
         let recent = self.0.consensus.recent();
         let outcome = recent.with(|ring| board.cached(key, &deployment, index(view), ring))?;
@@ -120,7 +124,7 @@ impl Queries {
         deadline: Mono,
     ) -> Result<Answered, Box<Problem>> {
         loop {
-            let deployment = self.deployment(&view)?;
+            let deployment = self.deployment_of(&key.split().0, &view)?;
             let at = index(&view);
             let next = {
                 let mut board = self.board();
@@ -298,12 +302,34 @@ impl Queries {
         self.board().tick(now_ms);
     }
 
-    /// The active deployment of a view.
+    /// The active deployment of `_`.
     ///
     /// # Errors
     /// `no-application`.
     pub fn deployment(&self, view: &StateView) -> Result<Arc<str>, Box<Problem>> {
-        let active = self.0.active.lock().get(view);
+        self.deployment_of(&Partition::ROOT, view)
+    }
+
+    /// Fails unless the group serves `partition` in this view.
+    pub(crate) fn check_owner(
+        &self,
+        partition: &Partition,
+        view: &StateView,
+    ) -> Result<(), Box<Problem>> {
+        let refusal = partition
+            .refusal(view)
+            .map_err(|e| unreadable(&self.0.env.tasks, &e))?;
+        refusal.map_or(Ok(()), Err)
+    }
+
+    /// The active deployment of a partition. Every query calls this, so it checks ownership too.
+    pub(crate) fn deployment_of(
+        &self,
+        partition: &Partition,
+        view: &StateView,
+    ) -> Result<Arc<str>, Box<Problem>> {
+        self.check_owner(partition, view)?;
+        let active = self.0.active.lock().get(&partition.within(view));
         let active = active.map_err(|e| unreadable(&self.0.env.tasks, &e))?;
         Ok(active.ok_or_else(|| Box::new(no_application()))?.0)
     }

@@ -4,19 +4,38 @@ use std::{fmt, str::FromStr, sync::Arc};
 
 use bytes::Bytes;
 use flower_api::wire::{Problem, code};
-use flower_engine::ReadSet;
+use flower_engine::{ReadSet, partition::Partition};
 use sha2::{Digest, Sha256};
 
 /// A query with its arguments, which are in canonical form.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Key {
-    /// The function.
+    /// The function, as `partition/function` outside `_`; see [`Key::new`].
     pub name: Arc<str>,
     /// Its arguments.
     pub args: Arc<str>,
 }
 
 impl Key {
+    /// The key of a query in a partition. No function name can yield another partition's key.
+    pub fn new(partition: &Partition, function: &str, args: impl Into<Arc<str>>) -> Self {
+        let name = match partition.is_root() && !function.contains('/') {
+            true => function.into(),
+            false => [partition.name(), "/", function].concat().into(),
+        };
+        Self {
+            name,
+            args: args.into(),
+        }
+    }
+
+    /// The partition and the function.
+    pub fn split(&self) -> (Partition, &str) {
+        let parts = self.name.split_once('/');
+        let parts = parts.and_then(|(name, function)| Some((Partition::new(name).ok()?, function)));
+        parts.unwrap_or((Partition::ROOT, &self.name))
+    }
+
     /// Bytes of it.
     pub fn bytes(&self) -> u64 {
         (self.name.len() + self.args.len()) as u64

@@ -23,6 +23,7 @@ use flower_api::{
     watch::WatchId,
     wire::{Problem, code},
 };
+use flower_engine::partition::Partition;
 use parking_lot::Mutex;
 use rand::{Rng, RngCore, rngs::StdRng};
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
@@ -69,7 +70,7 @@ struct Inner {
     room_kib: u32,
     rng: Mutex<StdRng>,
     closing: CancellationToken,
-    outboxes: Mutex<BTreeMap<Number, Outbox>>,
+    outboxes: Mutex<BTreeMap<Number, (Partition, Outbox)>>,
     steps: AtomicU64,
 }
 
@@ -167,12 +168,33 @@ impl Watches {
         }
     }
 
-    /// Opens a watch; its frames come out of the stream.
+    /// Opens a watch on `_` and returns its event stream.
     ///
     /// # Errors
     /// `too-large`, `overloaded`, `malformed` as the hub refuses; `not-ready` on a node that
     /// stops.
     pub fn open(&self, wanted: Wanted) -> Result<(WatchId, Stream), Box<Problem>> {
+        self.open_in(Partition::ROOT, wanted)
+    }
+
+    /// Whether a watch is open on this partition.
+    pub(crate) fn is_in(&self, id: WatchId, partition: &Partition) -> bool {
+        let outboxes = self.0.outboxes.lock();
+        outboxes
+            .get(&id.number)
+            .is_some_and(|(own, _)| own == partition)
+    }
+
+    /// Resolves when the node ends its watches.
+    pub(crate) async fn closing(&self) {
+        self.0.closing.cancelled().await;
+    }
+
+    pub(crate) fn open_in(
+        &self,
+        partition: Partition,
+        wanted: Wanted,
+    ) -> Result<(WatchId, Stream), Box<Problem>> {
         let inner = &self.0;
         if self.is_closing() {
             return Err(Box::new(stopping()));
@@ -191,8 +213,11 @@ impl Watches {
             board.wakes(id.number, news.clone());
         }
         let (outbox, stream) = outbox::outbox(inner.env.clock.clone());
-        inner.outboxes.lock().insert(id.number, outbox.clone());
-        let session = Session::new(self.clone(), id, news, outbox, wanted);
+        inner
+            .outboxes
+            .lock()
+            .insert(id.number, (partition.clone(), outbox.clone()));
+        let session = Session::new(self.clone(), partition, id, news, outbox, wanted);
         inner.env.tasks.spawn_brief("watch", session.run());
         Ok((id, stream))
     }
@@ -251,7 +276,7 @@ impl Watches {
         let outboxes = self.0.outboxes.lock();
         let stuck = outboxes
             .values()
-            .filter_map(|o| Some((o.holds_room_since()?, o)));
+            .filter_map(|(_, o)| Some((o.holds_room_since()?, o)));
         let longest = stuck.min_by_key(|(since, _)| *since);
         if let Some((since, outbox)) = longest
             && now - since >= STUCK

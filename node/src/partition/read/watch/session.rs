@@ -13,6 +13,7 @@ use flower_api::{
     watch::WatchId,
     wire::{Problem, code},
 };
+use flower_engine::partition::Partition;
 use flower_store::StateView;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
@@ -70,6 +71,7 @@ struct Made {
 /// One watch.
 pub(super) struct Session {
     watches: Watches,
+    partition: Partition,
     id: WatchId,
     news: Arc<Notify>,
     outbox: Outbox,
@@ -81,6 +83,7 @@ pub(super) struct Session {
 impl Session {
     pub(super) fn new(
         watches: Watches,
+        partition: Partition,
         id: WatchId,
         news: Arc<Notify>,
         outbox: Outbox,
@@ -88,6 +91,7 @@ impl Session {
     ) -> Self {
         Self {
             watches,
+            partition,
             id,
             news,
             outbox,
@@ -193,6 +197,18 @@ impl Session {
         }
     }
 
+    /// Ends the watch if its partition has been moved or deleted.
+    fn check_owner(&self) -> Result<(), End> {
+        let inner = &self.watches.0;
+        let owned = inner
+            .queries
+            .check_owner(&self.partition, &inner.consensus.view());
+        owned.map_err(|problem| match problem.retryable {
+            true => End::Moved("the partition is moving to another group"),
+            false => End::Failed(problem),
+        })
+    }
+
     /// Says that nothing has changed.
     fn beat(&self) -> Result<(), End> {
         (self.allowed)().map_err(End::Failed)?;
@@ -201,6 +217,7 @@ impl Session {
         }
         self.watches.0.queries.catch_up();
         let same = self.watches.0.queries.board().hub.same(self.id.number);
+        self.check_owner()?;
         if let Some(to) = same {
             self.outbox.put_if_idle(Frame::same(to));
         }
@@ -240,7 +257,14 @@ impl Session {
         };
         queries.catch_up();
         let (due, _) = queries.board().hub.due(number);
-        let deployment = queries.deployment(&view).map_err(End::Failed)?;
+        let deployment = match queries.deployment_of(&self.partition, &view) {
+            Ok(deployment) => deployment,
+            Err(problem) if problem.code == code::NO_APPLICATION => {
+                return Err(End::Failed(problem));
+            }
+            // The shared view may predate the partition's arrival.
+            Err(_) => return self.check_owner().map(|()| Attempt::Later(PAUSE)),
+        };
         let mut made = Made {
             room: held,
             ..Made::default()

@@ -248,7 +248,7 @@ pub fn not_empty() -> Problem {
         admin::code::NOT_EMPTY,
         "Database not empty",
         "the database contains rows or receipts, and an import requires an empty one; create a \
-         new cluster",
+         new partition or cluster",
     )
 }
 

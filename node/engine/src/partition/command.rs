@@ -1,0 +1,140 @@
+//! Commands that change a group's partitions. Each is idempotent and is evaluated alone.
+
+use bytes::Bytes;
+use flower_api::{
+    ClusterId, GroupId, Revision,
+    partitions::{GroupAddresses, code},
+    wire::Problem,
+};
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Partition, Records,
+    catalog::{Config, Reservation},
+};
+use crate::{CallError, PatchBuilder, View, sequencer::Drawn};
+
+/// A command for the sequencer. Groups exchange these as postcard, so only append variants.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Command {
+    /// Group 0: register the groups of this cluster.
+    SetGroups(ClusterId, Vec<GroupAddresses>),
+    /// Group 0: roll out the bundle of `_` if it is new.
+    RollOut {
+        /// Roll it out in any case, so that partitions that rejected it try again.
+        again: bool,
+    },
+    /// Group 0: reserve a name, unless it is reserved at this epoch or a later one.
+    Reserve(Partition, Reservation),
+    /// Other groups: adopt group 0's settings, with the record of their bundle.
+    Configure(Config, Option<Bytes>),
+    /// Deploy to, purge or sweep up to this many partitions.
+    Maintain(usize),
+    /// Change a partition. The number is the epoch that the change applies to.
+    Change(Partition, u64, Change),
+}
+
+/// A step in the life of a partition; see [`State`](super::catalog::State).
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Change {
+    /// Create it, with revisions above this one.
+    Create(Revision),
+    /// Delete it.
+    Delete,
+    /// Source: request a move to this group.
+    Move(GroupId),
+    /// Source: start copying from the beginning, under the next epoch.
+    Restart,
+    /// Source: commit an entry, so that all earlier proposals are applied.
+    Barrier,
+    /// Source: stop serving.
+    Freeze,
+    /// Source: commit the move, after sending this many batches.
+    Commit(u64),
+    /// Source: serve again, because the destination has lost part of its copy.
+    Reopen,
+    /// Source: drop the local copy.
+    Finish,
+    /// Source: give up the move for this reason.
+    Abort(String),
+    /// Source: this group has discarded its partial copy.
+    Discarded(GroupId),
+    /// Destination: prepare for a copy.
+    Offer,
+    /// Destination: store the batch with this sequence number, counted from 0.
+    Receive(u64, Records),
+    /// Destination: start serving.
+    Activate(Floor),
+    /// Destination: drop a partial copy.
+    Discard,
+}
+
+/// The source's counters. The destination must not fall below them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Floor {
+    /// Keeps ids, fencing tokens and session revisions valid.
+    pub revision: Revision,
+    /// Keeps `tx.now` monotonic.
+    pub stamp_ms: u64,
+    /// Keeps expired idempotency keys from running again.
+    pub trimmed_ms: Option<u64>,
+    /// Keeps a destination with outdated settings from reverting a deployment.
+    pub rollout: u64,
+    /// Detects a destination that was restored or recovered to before the end of the copy.
+    pub batches: u64,
+}
+
+impl Command {
+    /// The counters that the sequencer must reach before it runs this command.
+    pub(crate) fn floor(&self) -> Floor {
+        match self {
+            Self::Change(.., Change::Activate(floor)) => *floor,
+            Self::Change(.., Change::Create(above)) => Floor {
+                revision: *above,
+                ..Floor::default()
+            },
+            _ => Floor::default(),
+        }
+    }
+}
+
+/// A command in progress. Its reads do not see its own writes.
+pub(super) struct Step<'a> {
+    pub view: &'a dyn View,
+    pub drawn: Drawn,
+    pub patch: PatchBuilder,
+}
+
+/// Evaluates a command over the state of the whole group.
+///
+/// # Errors
+/// If the command does not apply to the state, or the state cannot be read.
+pub fn execute(
+    view: &dyn View,
+    command: &Command,
+    drawn: Drawn,
+) -> Result<PatchBuilder, CallError> {
+    let mut step = Step {
+        view,
+        drawn,
+        patch: PatchBuilder::new(),
+    };
+    match command {
+        Command::Reserve(partition, _) | Command::Change(partition, ..) if partition.is_root() => {
+            return Err(conflict(
+                "partition '_' cannot be created, deleted or moved".into(),
+            ));
+        }
+        Command::SetGroups(cluster, groups) => step.set_groups(cluster, groups)?,
+        Command::RollOut { again } => step.roll_out(step.config()?, *again)?,
+        Command::Reserve(partition, reservation) => step.reserve(partition, reservation)?,
+        Command::Configure(config, bundle) => step.configure(config, bundle.clone())?,
+        Command::Maintain(limit) => step.maintain(*limit)?,
+        Command::Change(partition, epoch, change) => step.change(partition, *epoch, change)?,
+    }
+    Ok(step.patch)
+}
+
+pub(super) fn conflict(detail: String) -> CallError {
+    CallError::Refused(Problem::new(409, code::CONFLICT, "Conflict", detail))
+}

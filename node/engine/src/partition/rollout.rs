@@ -1,0 +1,217 @@
+//! Cluster-wide settings, and the rollout of the bundle of `_` to the named partitions.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use flower_api::{ClusterId, partitions::GroupAddresses};
+
+use super::{
+    Partition,
+    catalog::{self, Config, List, Tenancy},
+    command::{Step, conflict},
+};
+use crate::{
+    CallError, DeployError, Deployment, Direction, Patch, PatchBuilder, Space, View, ViewError,
+    data::key::meta,
+    deploy::{self, FailedBuild, layout},
+};
+
+/// Bundle bytes that one step may parse. Mutations wait while it runs.
+const STEP_BUNDLE_BYTES: usize = 1 << 20;
+/// Keys that one step sweeps.
+const STEP_KEYS: usize = 2_048;
+
+/// Whether `_` runs a bundle that has not been rolled out yet.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn is_outdated(view: &dyn View, config: &Config) -> Result<bool, ViewError> {
+    Ok(deploy::active(view)?.is_some_and(|(hash, ..)| Some(hash) != config.bundle))
+}
+
+/// The record of the cluster's bundle, for [`Command::Configure`](super::Command::Configure).
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn shared_bundle(view: &dyn View, config: &Config) -> Result<Option<Bytes>, ViewError> {
+    match &config.bundle {
+        Some(hash) => view.get(Space::Deploy, &layout::shared_key(hash.as_bytes())),
+        None => Ok(None),
+    }
+}
+
+impl Step<'_> {
+    pub fn config(&self) -> Result<Config, ViewError> {
+        Ok(catalog::config(self.view)?.unwrap_or_default())
+    }
+
+    pub fn set_groups(
+        &mut self,
+        cluster: &ClusterId,
+        groups: &[GroupAddresses],
+    ) -> Result<(), CallError> {
+        let mut config = self.config()?;
+        if config.cluster.as_ref() == Some(cluster) && groups.len() < config.groups.len() {
+            let count = config.groups.len();
+            return Err(conflict(format!(
+                "groups cannot be removed; list all {count} of them"
+            )));
+        }
+        (config.cluster, config.groups) = (Some(cluster.clone()), groups.to_vec());
+        Ok(self.roll_out(config, false)?)
+    }
+
+    /// Stores `config` with the bundle of `_` as the next version, if anything has changed.
+    pub fn roll_out(&mut self, mut config: Config, again: bool) -> Result<(), ViewError> {
+        // The clock keeps versions increasing after a recovery that lost entries.
+        let version = (config.version + 1).max(self.drawn.now_ms);
+        let mut bundle = None;
+        if let Some((hash, ..)) = deploy::active(self.view)?
+            && (again || config.bundle.as_ref() != Some(&hash))
+        {
+            bundle = self.view.get(Space::Deploy, hash.as_bytes())?;
+            (config.bundle, config.rollout) = (Some(hash), version);
+        }
+        if catalog::config(self.view)?.as_ref() == Some(&config) {
+            return Ok(());
+        }
+        self.store_config(&Config { version, ..config }, bundle)
+    }
+
+    pub fn configure(&mut self, config: &Config, bundle: Option<Bytes>) -> Result<(), ViewError> {
+        let old = self.config()?;
+        match old.cluster != config.cluster || old.version < config.version {
+            true => self.store_config(config, bundle),
+            false => Ok(()),
+        }
+    }
+
+    fn store_config(&mut self, config: &Config, bundle: Option<Bytes>) -> Result<(), ViewError> {
+        self.patch
+            .put(Space::Meta, catalog::CONFIG, catalog::encode(config));
+        if let Some((hash, bundle)) = config.bundle.as_ref().zip(bundle)
+            && config.rollout != self.config()?.rollout
+        {
+            layout::share(self.view, hash.as_bytes(), &bundle, &mut self.patch)?;
+            self.drop_unused_bundles(hash.as_bytes())?;
+            for (partition, tenancy) in
+                List::Tenancies.page::<Tenancy>(self.view, "", usize::MAX)?
+            {
+                if tenancy.state.serves() {
+                    List::Outdated.set(&mut self.patch, &partition, true);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn drop_unused_bundles(&mut self, keep: &[u8]) -> Result<(), ViewError> {
+        let (mut hashes, from) = (Vec::new(), Bound::Included(layout::SHARED));
+        self.view.scan(
+            Space::Deploy,
+            from,
+            Bound::Unbounded,
+            Direction::Forward,
+            &mut |key, _| {
+                hashes.extend(key.strip_prefix(layout::SHARED).map(<[u8]>::to_vec));
+                key.starts_with(layout::SHARED)
+            },
+        )?;
+        for hash in hashes {
+            if hash != keep && List::Users(&hash).first(self.view, 1)?.is_empty() {
+                self.patch.delete(Space::Deploy, layout::shared_key(&hash));
+            }
+        }
+        Ok(())
+    }
+
+    fn target(&self) -> Result<Option<Deployment>, ViewError> {
+        let hash = self.config()?.bundle;
+        hash.map(|hash| layout::load_shared(self.view, &hash))
+            .transpose()
+    }
+
+    pub fn deploy_first(&mut self, partition: &Partition) -> Result<(), ViewError> {
+        if let Some(target) = self.target()? {
+            self.deploy(partition, &target)?;
+            List::Unswept.set(&mut self.patch, partition, false);
+        }
+        Ok(())
+    }
+
+    /// Does one kind of work, the most urgent first, so that no partition is changed twice.
+    pub fn maintain(&mut self, limit: usize) -> Result<(), ViewError> {
+        let outdated = List::Outdated.first(self.view, limit)?;
+        if outdated.is_empty()
+            && let Some(partition) = List::Unpurged.first(self.view, 1)?.first()
+        {
+            return self.purge(partition);
+        }
+        let target = self.target()?;
+        let bytes = target.as_ref().map_or(0, |target| target.source.len());
+        let limit = limit.min(1 + STEP_BUNDLE_BYTES / bytes.max(1));
+        if outdated.is_empty() {
+            let unswept = List::Unswept.first(self.view, limit)?;
+            return self.sweep(&unswept);
+        }
+        for partition in outdated.iter().take(limit) {
+            List::Outdated.set(&mut self.patch, partition, false);
+            if let (Some(target), None) = (&target, partition.refusal(self.view)?) {
+                self.deploy(partition, target)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn deploy(&mut self, partition: &Partition, target: &Deployment) -> Result<(), ViewError> {
+        let (view, revision) = (partition.within(self.view), self.drawn.revision);
+        // The end of an import marks the partition as outdated again.
+        if view.get(Space::Meta, meta::IMPORTING)?.is_some() {
+            return Ok(());
+        }
+        let mut patch = PatchBuilder::new();
+        patch.delete(Space::Meta, meta::BUILD_FAILED);
+        match deploy::plan_deployment(
+            &view,
+            &target.source,
+            target.manifest.clone(),
+            None,
+            revision,
+        ) {
+            Ok(planned) => patch.add(PatchBuilder::from(&planned.patch)),
+            Err(DeployError::Storage(error)) => return Err(error),
+            Err(DeployError::Refused(why)) => {
+                let failed = FailedBuild {
+                    hash: target.hash.clone(),
+                    since: revision,
+                    revision,
+                    why: why.join("; "),
+                };
+                patch.put(
+                    Space::Meta,
+                    meta::BUILD_FAILED,
+                    serde_json::to_vec(&failed).unwrap_or_default(),
+                );
+            }
+        }
+        self.add(partition, &patch.seal())
+    }
+
+    fn sweep(&mut self, partitions: &[Partition]) -> Result<(), ViewError> {
+        for partition in partitions {
+            if partition.refusal(self.view)?.is_none()
+                && let Some(patch) = deploy::sweep(&partition.within(self.view), STEP_KEYS)?
+            {
+                return self.add(partition, &patch);
+            }
+            List::Unswept.set(&mut self.patch, partition, false);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, partition: &Partition, patch: &Patch) -> Result<(), ViewError> {
+        self.patch
+            .add(PatchBuilder::from(&partition.patch(self.view, patch)?));
+        Ok(())
+    }
+}

@@ -1,0 +1,211 @@
+use std::ops::Bound;
+
+use flower_api::{GroupId, Revision};
+use proptest::prelude::*;
+
+use super::{catalog::State, *};
+use crate::{
+    Direction, PatchBuilder, Space, View,
+    data::view::MemoryView,
+    receipt::{self, Ended, Fingerprint, Receipt, Scope},
+    sequencer::Drawn,
+};
+
+fn named(name: &str) -> Partition {
+    Partition::new(name).unwrap()
+}
+
+fn scan(
+    view: &dyn View,
+    space: Space,
+    from: Bound<&[u8]>,
+    to: Bound<&[u8]>,
+    direction: Direction,
+) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let mut found = Vec::new();
+    let visit = &mut |key: &[u8], value: &[u8]| {
+        found.push((key.to_vec(), value.to_vec()));
+        true
+    };
+    view.scan(space, from, to, direction, visit).unwrap();
+    found
+}
+
+fn all(view: &dyn View, space: Space) -> Vec<(Vec<u8>, Vec<u8>)> {
+    scan(
+        view,
+        space,
+        Bound::Unbounded,
+        Bound::Unbounded,
+        Direction::Forward,
+    )
+}
+
+fn bytes() -> impl Strategy<Value = Vec<u8>> {
+    prop::collection::vec(prop::sample::select(vec![0, 1, b'_', b'a', 255]), 0..4)
+}
+
+fn key() -> impl Strategy<Value = Vec<u8>> {
+    bytes().prop_map(|rest| [b"_\0", &rest[..]].concat())
+}
+
+fn bound() -> impl Strategy<Value = Bound<Vec<u8>>> {
+    let at = || prop_oneof![key(), bytes()];
+    prop_oneof![
+        Just(Bound::Unbounded),
+        at().prop_map(Bound::Included),
+        at().prop_map(Bound::Excluded)
+    ]
+}
+
+proptest! {
+    #[test]
+    fn each_partition_reads_like_a_database_of_its_own(writes in prop::collection::vec((0..5usize, key()), 0..40), from in bound(), to in bound()) {
+        let partitions = ["_", "0", "a", "a_", "aa"].map(named);
+        let (mut group, mut alone) = (MemoryView::default(), <[MemoryView; 5]>::default());
+        for (at, key) in writes {
+            let mut patch = PatchBuilder::new();
+            patch.put(Space::Index, key, vec![at as u8]);
+            let patch = patch.seal();
+            alone[at].apply(&patch);
+            group.apply(&partitions[at].patch(&group, &patch).unwrap());
+        }
+        let [from, to] = [&from, &to].map(|bound| bound.as_ref().map(Vec::as_slice));
+        for (partition, alone) in partitions.iter().zip(&alone) {
+            for direction in [Direction::Forward, Direction::Backward] {
+                prop_assert_eq!(scan(&partition.within(&group), Space::Index, from, to, direction), scan(alone, Space::Index, from, to, direction));
+            }
+        }
+    }
+
+    #[test]
+    fn a_corrupt_command_never_reaches_the_default_partition(at in 0..200usize, byte in any::<u8>()) {
+        let batch = Records::page(&source(1), &named("a"), None).unwrap();
+        let mut encoded = postcard::to_stdvec(&Command::Change(named("a"), 2, Change::Receive(0, batch))).unwrap();
+        let at = at % encoded.len();
+        encoded[at] = byte;
+        let mut group = MemoryView::default();
+        prop_assert!(change(&mut group, 2, Change::Offer));
+        if let Ok(command) = postcard::from_bytes(&encoded) {
+            run(&mut group, &command);
+        }
+        prop_assert!(crate::import::is_empty(&Partition::ROOT.within(&group)).unwrap());
+    }
+}
+
+fn run(group: &mut MemoryView, command: &Command) -> bool {
+    let drawn = Drawn {
+        revision: Revision(7),
+        now_ms: 9,
+        wall_ms: 9,
+        seed: 0,
+    };
+    execute(group, command, drawn)
+        .map(|patch| group.apply(&patch.seal()))
+        .is_ok()
+}
+
+fn change(group: &mut MemoryView, epoch: u64, change: Change) -> bool {
+    run(group, &Command::Change(named("a"), epoch, change))
+}
+
+fn state(group: &MemoryView) -> State {
+    named("a").tenancy(group).unwrap().unwrap().state
+}
+
+/// A group whose partition `a` has this many rows and receipts, and is leaving at epoch 2.
+fn source(rows: u64) -> MemoryView {
+    let (mut group, mut patch) = (MemoryView::default(), PatchBuilder::new());
+    for step in [
+        Change::Create(Revision(0)),
+        Change::Move(GroupId(1)),
+        Change::Restart,
+    ] {
+        assert!(change(&mut group, 1, step));
+    }
+    for n in 0..rows {
+        let receipt = Receipt {
+            revision: Revision(n),
+            mutation: "m".into(),
+            fingerprint: Fingerprint::of("m", "{}").unwrap(),
+            ended: Ended::ResultNotKept,
+            created_ms: n,
+            until_ms: n + 5,
+        };
+        let scope = Scope {
+            partition: "a".into(),
+            subject: "client".into(),
+        };
+        receipt::record(
+            &mut patch,
+            &scope,
+            &n.to_string().parse().unwrap(),
+            &receipt,
+        );
+        patch.put(Space::Data, format!("_\0t\0{n}"), "row");
+    }
+    group.apply(&named("a").patch(&group, &patch.seal()).unwrap());
+    group
+}
+
+#[test]
+fn a_move_carries_every_record_and_leaves_none() {
+    let (mut from, mut to) = (source(2_500), MemoryView::default());
+    let spaces = [Space::Data, Space::Receipts, Space::ReceiptsByAge];
+    let before = spaces.map(|space| all(&from, space));
+    assert!(change(&mut to, 2, Change::Offer));
+    let mut cursor = None;
+    for number in 0..3 {
+        let page = Records::page(&from, &named("a"), cursor.as_ref()).unwrap();
+        cursor = page.cursor();
+        assert!(
+            !change(&mut to, 2, Change::Receive(number + 1, page.clone())),
+            "a gap"
+        );
+        assert!(change(&mut to, 2, Change::Receive(number, page)));
+    }
+    assert!(change(&mut from, 2, Change::Freeze) && change(&mut from, 2, Change::Commit(3)));
+    let activate = |batches| {
+        Change::Activate(Floor {
+            batches,
+            ..Floor::default()
+        })
+    };
+    assert!(!change(&mut to, 2, activate(4)), "a batch is missing");
+    for late in [
+        Change::Abort(String::new()),
+        Change::Restart,
+        Change::Delete,
+    ] {
+        assert!(!change(&mut from, 2, late));
+    }
+    assert!(change(&mut to, 2, activate(3)) && change(&mut from, 2, Change::Finish));
+    assert!(change(&mut to, 2, Change::Discard) && state(&to).serves());
+    assert!(
+        !change(&mut from, 3, Change::Offer),
+        "the old copy is still there"
+    );
+    (0..3).for_each(|_| assert!(run(&mut from, &Command::Maintain(1))));
+    assert_eq!(spaces.map(|space| all(&to, space)), before);
+    assert_eq!(spaces.map(|space| all(&from, space).len()), [0; 3]);
+    assert_eq!(
+        [&from, &to].map(|group| catalog::count(group).unwrap()),
+        [0, 1]
+    );
+}
+
+#[test]
+fn delayed_requests_revive_nothing() {
+    let (mut from, mut to) = (source(0), MemoryView::default());
+    assert!(
+        change(&mut from, 2, Change::Abort(String::new())) && change(&mut to, 2, Change::Discard)
+    );
+    assert!(!change(&mut to, 2, Change::Offer) && !change(&mut from, 2, Change::Freeze));
+    assert!(
+        change(&mut from, 2, Change::Delete) && change(&mut from, 1, Change::Create(Revision(0)))
+    );
+    assert_eq!(
+        (state(&from), state(&to)),
+        (State::Deleted, State::Elsewhere)
+    );
+}

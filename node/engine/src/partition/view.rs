@@ -1,0 +1,85 @@
+//! A view of a single partition.
+
+use std::{
+    ops::{Bound, Deref},
+    sync::Arc,
+};
+
+use bytes::Bytes;
+
+use super::{
+    Partition,
+    keys::{ROOT_START, is_metadata},
+};
+use crate::{Direction, Space, View, ViewError};
+
+struct Scoped<G> {
+    partition: Partition,
+    group: G,
+}
+
+impl Partition {
+    /// This partition's part of a group's state, under the keys of `_`. No scan leaves it.
+    pub fn view(&self, group: Arc<dyn View>) -> Arc<dyn View> {
+        Arc::new(Scoped {
+            partition: self.clone(),
+            group,
+        })
+    }
+
+    /// Like [`Self::view`], for a borrowed state.
+    pub fn within<'a>(&self, group: &'a dyn View) -> impl View + use<'a> {
+        Scoped {
+            partition: self.clone(),
+            group,
+        }
+    }
+}
+
+impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
+    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
+        self.group.get(space, &self.partition.key(space, key))
+    }
+
+    fn scan(
+        &self,
+        space: Space,
+        from: Bound<&[u8]>,
+        to: Bound<&[u8]>,
+        direction: Direction,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), ViewError> {
+        let Self { partition, group } = self;
+        // Receipts expire for the whole group at once.
+        if space == Space::ReceiptsByAge || (partition.is_root() && is_metadata(space)) {
+            return group.scan(space, from, to, direction, visit);
+        }
+        let from = match from {
+            Bound::Unbounded => Bound::Included(partition.bound(space, b"")),
+            bound => bound.map(|key| partition.bound(space, key)),
+        };
+        let to = match to {
+            Bound::Unbounded => Bound::Excluded(partition.end(space)),
+            bound => bound.map(|key| partition.bound(space, key)),
+        };
+        let [from, to] = [&from, &to].map(|bound| bound.as_ref().map(|key| &key[..]));
+        if partition.is_root() {
+            return group.scan(space, from, to, direction, visit);
+        }
+        let (prefix, skip) = match is_metadata(space) {
+            true => (&b""[..], partition.name().len() + 2),
+            false => (ROOT_START, partition.name().len() + 1),
+        };
+        let mut key = Vec::with_capacity(128);
+        group.scan(space, from, to, direction, &mut |stored, value| {
+            key.clear();
+            key.extend_from_slice(prefix);
+            key.extend_from_slice(&stored[skip..]);
+            visit(&key, value)
+        })
+    }
+
+    fn is_named_partition(&self) -> bool {
+        !self.partition.is_root()
+    }
+}

@@ -1,0 +1,206 @@
+//! `flower partition`, and the `--partition` option of other commands.
+
+use std::time::{Duration, Instant};
+
+use clap::{Args, Subcommand};
+use flower_api::{
+    GroupId,
+    admin::{AdminError, Endpoint},
+    partitions::{Create, Delete, Move, PartitionInfo, PartitionList, Placement, code, path},
+    transport::{AdminRequest, AdminTransport, Patience},
+};
+use flower_engine::partition::Partition;
+use serde::Serialize;
+
+use super::{AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::showing};
+
+/// How long to wait for another operation on the partition.
+const BUSY_LIMIT: Duration = Duration::from_secs(60);
+const RETRY: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Args)]
+pub(super) struct Scope {
+    /// The partition; `_` by default.
+    #[arg(long, env = "FLOWER_PARTITION", hide_env_values = true, value_name = "NAME", value_parser = Partition::new)]
+    partition: Option<Partition>,
+}
+
+impl Scope {
+    /// The start of the partition's paths in the client API.
+    pub fn prefix(&self) -> String {
+        format!("/v1/p/{}", self.partition.clone().unwrap_or_default())
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct PartitionTarget {
+    #[command(flatten)]
+    scope: Scope,
+    #[command(flatten)]
+    at: AdminTarget,
+}
+
+impl PartitionTarget {
+    pub fn client(&self) -> Result<(AdminClient, Endpoint), Failure> {
+        let (client, at) = self.at.client()?;
+        Ok((client.in_partition(self.scope.partition.clone()), at))
+    }
+}
+
+#[derive(Debug, Args)]
+#[command(mut_args = |arg: clap::Arg| arg.global(true))]
+pub(super) struct PartitionArgs {
+    #[command(subcommand)]
+    action: Action,
+    #[command(flatten)]
+    at: AdminTarget,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Create an empty partition that runs the cluster's application.
+    Create {
+        /// Up to 63 lowercase letters, digits, '-' and '_'.
+        name: String,
+        /// The group to create it in; by default the one with the fewest partitions.
+        #[arg(long)]
+        group: Option<u32>,
+    },
+    /// List the partitions, their groups and the state of their deployments.
+    List,
+    /// Delete a partition and all its data. This cannot be undone.
+    Delete {
+        /// The partition.
+        name: String,
+        /// Its name again.
+        #[arg(long, value_name = "NAME")]
+        confirm: Option<String>,
+    },
+    /// Move a partition to another group while it keeps serving.
+    ///
+    /// The move continues if this command is interrupted. Run it again to wait for the move.
+    Move {
+        /// The partition.
+        name: String,
+        /// The destination.
+        #[arg(long, visible_alias = "to")]
+        group: u32,
+    },
+}
+
+pub(super) async fn partition(args: PartitionArgs, output: Output) -> Result<(), Failure> {
+    let (client, at) = args.at.client()?;
+    let (placement, done) = match args.action {
+        Action::List => return list(&client, &at, output).await,
+        Action::Create { name, group } => {
+            let call = Create {
+                name,
+                group: group.map(GroupId),
+            };
+            (
+                change(&client, &at, path::PARTITIONS, &call).await?,
+                "created in",
+            )
+        }
+        Action::Delete { name, confirm } => {
+            let Some(confirm) = confirm.filter(|confirm| *confirm == name) else {
+                return Err(Failure::here(format!(
+                    "deleting a partition destroys its data; to proceed, add --confirm {name}"
+                )));
+            };
+            (
+                change(&client, &at, path::DELETE, &Delete { name, confirm }).await?,
+                "deleted from",
+            )
+        }
+        Action::Move { name, group } => {
+            let call = Move {
+                name,
+                group: GroupId(group),
+            };
+            (change(&client, &at, path::MOVE, &call).await?, "moved to")
+        }
+    };
+    if output == Output::Json {
+        return print::json(&placement);
+    }
+    let done = if placement.changed {
+        done
+    } else {
+        "is already in"
+    };
+    print::line(format_args!(
+        "Partition {} {done} group {}.",
+        placement.name.0, placement.group
+    ));
+    Ok(())
+}
+
+async fn change(
+    client: &AdminClient,
+    at: &Endpoint,
+    path: &'static str,
+    call: &impl Serialize,
+) -> Result<Placement, AdminError> {
+    let (started, mut moved) = (Instant::now(), false);
+    loop {
+        let request = client.exchange(at, AdminRequest::with(at, path, Patience::Long, call)?);
+        match showing("waiting for the cluster", request)
+            .await?
+            .decoded::<Placement>(at)
+        {
+            Ok(placement) => {
+                return Ok(Placement {
+                    changed: placement.changed || moved,
+                    ..placement
+                });
+            }
+            Err(AdminError::Refused(problem))
+                if problem.code == code::MOVING && path == path::MOVE =>
+            {
+                moved = true;
+                print::complain(problem.detail);
+            }
+            Err(error) if error.code() == Some(code::BUSY) && started.elapsed() < BUSY_LIMIT => {}
+            Err(error) => return Err(error),
+        }
+        tokio::time::sleep(RETRY).await;
+    }
+}
+
+async fn list(client: &AdminClient, at: &Endpoint, output: Output) -> Result<(), Failure> {
+    let request = AdminRequest {
+        patience: Patience::Long,
+        ..AdminRequest::get(path::PARTITIONS)
+    };
+    let list: PartitionList = showing("querying all groups", client.exchange(at, request))
+        .await?
+        .decoded(at)?;
+    for group in &list.unavailable {
+        print::complain(format_args!(
+            "group {group} is unavailable, so its partitions are not listed"
+        ));
+    }
+    if output == Output::Json {
+        return print::json(&list);
+    }
+    let head = ["NAME", "GROUP", "STATE", "APPLICATION", "DEPLOYMENT"];
+    print::line(
+        print::table(&head, list.partitions.iter().map(row).collect(), head.len()).trim_fmt(),
+    );
+    Ok(())
+}
+
+fn row(partition: &PartitionInfo) -> Vec<String> {
+    vec![
+        partition.name.0.clone(),
+        partition.group.to_string(),
+        format!("{:?}", partition.state).to_lowercase(),
+        format!("{:.12}", partition.deployment.as_deref().unwrap_or("-")),
+        match (&partition.build, &partition.failed_build) {
+            (Some(build), _) => build.to_string(),
+            (_, Some(failed)) => format!("rejected {:.12}: {}", failed.hash, failed.why),
+            _ => "-".to_owned(),
+        },
+    ]
+}

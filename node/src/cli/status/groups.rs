@@ -1,0 +1,54 @@
+//! The other groups in `flower status`.
+
+use flower_api::{
+    GroupId,
+    admin::{AdminApi, Endpoint},
+    partitions::GroupAddresses,
+    report::Report,
+};
+use futures::{
+    FutureExt,
+    future::{join_all, select_ok},
+};
+use serde::Serialize;
+
+use super::{AdminClient, Status, gather, text};
+
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Other {
+    Reached(Box<Status>),
+    Unreachable { group: GroupId, error: String },
+}
+
+impl Other {
+    pub fn text(&self) -> String {
+        match self {
+            Self::Reached(status) => text(status),
+            Self::Unreachable { group, error } => {
+                format!("group {group}: no node is reachable from here ({error})")
+            }
+        }
+    }
+}
+
+pub(super) async fn others(client: &AdminClient, at: &Endpoint, asked: &Report) -> Vec<Other> {
+    let groups = asked.partitioning.iter().flat_map(|all| &all.groups);
+    let groups = groups.filter(|one| one.group != asked.identity.group && !one.nodes.is_empty());
+    let scheme = at.0.split_once("://").map_or("http", |(scheme, _)| scheme);
+    join_all(groups.map(|group| other(client, scheme, group))).await
+}
+
+async fn other(client: &AdminClient, scheme: &str, group: &GroupAddresses) -> Other {
+    let reports = group.nodes.iter().map(|node| {
+        let at = Endpoint(format!("{scheme}://{}", node.admin));
+        async move { client.report(&at).await.map(|report| (report, at)) }.boxed()
+    });
+    match select_ok(reports).await {
+        Ok(((report, at), _)) => Other::Reached(Box::new(gather(client, report, &at).await)),
+        Err(error) => Other::Unreachable {
+            group: group.group,
+            error: error.to_string(),
+        },
+    }
+}

@@ -1,0 +1,165 @@
+//! The addresses of the other groups, and connections to them.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, OnceLock, atomic::AtomicU64},
+};
+
+use bytes::Bytes;
+use flower_api::{
+    GroupId, limits,
+    partitions::{GroupAddresses, NodeAddress, code},
+    wire::Problem,
+};
+use flower_engine::{
+    Space, View, ViewError,
+    partition::{Partition, catalog},
+};
+use http_body_util::Full;
+use hyper_util::{client::legacy::Client, rt::TokioExecutor};
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use super::Result;
+use crate::{
+    consensus::Consensus,
+    env::Env,
+    http::auth::Tokens,
+    net::{dial::Dialer, forward::Forwarder},
+    partition::read::shared::evaluation::unreadable,
+};
+
+/// Cached routes; the cache is cleared when it is full.
+const MAX_ROUTES: usize = 50_000;
+
+pub(crate) struct Groups {
+    env: Env,
+    consensus: Consensus,
+    pub forwarder: Forwarder,
+    /// One HTTP/1.1 connection per watch or export, so that a slow reader stalls no other.
+    pub streams: Client<Dialer, Full<Bytes>>,
+    pub stream_permits: Arc<Semaphore>,
+    pub tokens: OnceLock<Arc<Tokens>>,
+    pub proxied: AtomicU64,
+    cache: Mutex<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    record: Option<Bytes>,
+    addresses: Arc<[GroupAddresses]>,
+    /// Whether the stored addresses are those of the cluster that this one was copied from.
+    foreign: bool,
+    /// The position of the node to use in each group.
+    preferred: BTreeMap<GroupId, usize>,
+    routes: BTreeMap<Partition, GroupId>,
+}
+
+/// The node to try next.
+pub(crate) struct Contact {
+    pub address: NodeAddress,
+    /// The size of its group.
+    pub nodes: usize,
+    group: GroupId,
+    position: usize,
+}
+
+impl Groups {
+    pub fn new(env: &Env, consensus: &Consensus, response_bytes: u64, streams: u64) -> Self {
+        let dialer = Dialer::new(env.net.clone(), env.clock.clone());
+        let response_bytes = response_bytes.max(limits::RESULT_BYTES);
+        Self {
+            env: env.clone(),
+            consensus: consensus.clone(),
+            forwarder: Forwarder::new(env, response_bytes as usize),
+            streams: Client::builder(TokioExecutor::new())
+                .pool_max_idle_per_host(0)
+                .build(dialer),
+            stream_permits: Arc::new(Semaphore::new(streams as usize)),
+            tokens: OnceLock::new(),
+            proxied: AtomicU64::new(0),
+            cache: Mutex::default(),
+        }
+    }
+
+    /// The registered groups; empty if there are none.
+    pub fn addresses(&self) -> Result<Arc<[GroupAddresses]>> {
+        let mut cache = self.cache.lock();
+        self.refresh(&mut cache)
+            .map_err(|error| unreadable(&self.env.tasks, &error))?;
+        Ok(cache.addresses.clone())
+    }
+
+    fn refresh(&self, cache: &mut Cache) -> std::result::Result<(), ViewError> {
+        let view = self.consensus.view();
+        let record = view.get(Space::Meta, catalog::CONFIG)?;
+        if record != cache.record {
+            let config = catalog::config(&*view)?.unwrap_or_default();
+            let ours = config.cluster == self.consensus.me().cluster();
+            cache.foreign = !ours && config.groups.len() > 1;
+            cache.addresses = if ours {
+                config.groups.into()
+            } else {
+                Arc::default()
+            };
+            cache.record = record;
+        }
+        Ok(())
+    }
+
+    /// Whether this is a restored or forked group that has yet to learn the new addresses.
+    pub fn is_stranded(&self) -> bool {
+        self.addresses().is_ok() && self.cache.lock().foreign
+    }
+
+    /// The node to use in `group`. Nodes start with different choices, which spreads the load.
+    pub fn contact(&self, group: GroupId, addresses: &[GroupAddresses]) -> Result<Contact> {
+        let nodes = addresses
+            .get(group.0 as usize)
+            .map_or(&[][..], |group| &group.nodes);
+        let first = self.consensus.me().member.0 as usize;
+        let position = *self.cache.lock().preferred.entry(group).or_insert(first);
+        let address = position
+            .checked_rem(nodes.len())
+            .map(|at| nodes[at].clone());
+        let address =
+            address.ok_or_else(|| unavailable(group, "its addresses are not registered"))?;
+        Ok(Contact {
+            address,
+            nodes: nodes.len(),
+            group,
+            position,
+        })
+    }
+
+    /// Moves on to the group's next node, unless a concurrent request already has.
+    pub fn avoid(&self, contact: &Contact) {
+        let mut cache = self.cache.lock();
+        if cache.preferred.get(&contact.group) == Some(&contact.position) {
+            cache
+                .preferred
+                .insert(contact.group, contact.position.wrapping_add(1));
+        }
+    }
+
+    pub fn route(&self, partition: &Partition) -> Option<GroupId> {
+        self.cache.lock().routes.get(partition).copied()
+    }
+
+    pub fn set_route(&self, partition: &Partition, group: Option<GroupId>) {
+        let routes = &mut self.cache.lock().routes;
+        if routes.len() >= MAX_ROUTES {
+            routes.clear();
+        }
+        match group {
+            Some(group) => routes.insert(partition.clone(), group),
+            None => routes.remove(partition),
+        };
+    }
+}
+
+pub(crate) fn unavailable(group: GroupId, why: &str) -> Box<Problem> {
+    let detail =
+        format!("group {group} is unavailable: {why}. Check it with `flower status`, then retry");
+    Box::new(Problem::new(503, code::GROUP_UNAVAILABLE, "Group unavailable", detail).retryable())
+}

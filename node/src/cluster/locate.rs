@@ -1,0 +1,180 @@
+//! Finds the group that holds a partition, by asking all groups.
+
+use std::time::Duration;
+
+use flower_api::{GroupId, wire::Problem};
+use flower_engine::{
+    View,
+    partition::{
+        Partition,
+        catalog::{self, List, Reservation, State, Tenancy},
+    },
+};
+use futures::{StreamExt, stream::FuturesUnordered};
+use serde::{Deserialize, Serialize};
+
+use super::{Result, groups::unavailable, rpc::Request};
+use crate::{env::Mono, group::service::Service};
+
+/// How long to wait for one group when asking all of them. An election fits.
+pub(super) const SURVEY: Duration = Duration::from_secs(4);
+
+/// One group's records of a partition.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Inspection {
+    pub tenancy: Option<Tenancy>,
+    pub reservation: Option<Reservation>,
+    /// The number of partitions in the group.
+    pub partitions: u64,
+}
+
+/// The responses of all groups.
+#[derive(Default)]
+pub(super) struct Survey {
+    pub responses: Vec<(GroupId, Inspection)>,
+    /// The error of a group that did not respond.
+    failure: Option<Box<Problem>>,
+}
+
+impl Survey {
+    /// The most recent record. Within an epoch, the destination's supersedes the source's.
+    pub fn newest(&self) -> Option<(GroupId, &Tenancy)> {
+        let records = self
+            .responses
+            .iter()
+            .filter_map(|(group, found)| Some((*group, found.tenancy.as_ref()?)));
+        records.max_by_key(|(_, Tenancy { epoch, state, .. })| {
+            (
+                *epoch,
+                *state == State::Deleted,
+                state.serves(),
+                state.destination().is_some(),
+            )
+        })
+    }
+
+    pub fn reservation(&self) -> Option<Reservation> {
+        self.responses
+            .iter()
+            .find_map(|(_, found)| found.reservation)
+    }
+
+    /// The group that serves the partition or is moving it away.
+    pub fn holder(&self, partition: &Partition) -> Result<(GroupId, &Tenancy)> {
+        let deleted = match self.newest() {
+            None => 0,
+            Some((_, tenancy)) if tenancy.state == State::Deleted => tenancy.epoch,
+            Some((
+                _,
+                Tenancy {
+                    state: State::Elsewhere | State::Incoming(_),
+                    ..
+                },
+            )) => {
+                return Err(self.failure.clone().unwrap_or_else(|| partition.moving()));
+            }
+            Some(holder) => return Ok(holder),
+        };
+        let unreserved = self.responses.iter().any(|(group, _)| group.0 == 0)
+            && self
+                .reservation()
+                .is_none_or(|reserved| reserved.epoch <= deleted);
+        Err(self
+            .failure
+            .clone()
+            .filter(|_| !unreserved)
+            .unwrap_or_else(|| partition.unknown()))
+    }
+}
+
+impl Service {
+    pub(crate) fn group(&self) -> GroupId {
+        self.consensus.me().group
+    }
+
+    /// The group that holds `_`: group 0, unless this one runs on its own.
+    pub(crate) fn root_group(&self) -> Result<GroupId> {
+        let alone = self.group().0 != 0
+            && !self.settings.join_cluster
+            && !self.groups.is_stranded()
+            && self.groups.addresses()?.is_empty();
+        Ok(if alone { self.group() } else { GroupId(0) })
+    }
+
+    /// Whether this node cannot route yet.
+    pub(crate) fn awaits_addresses(&self) -> bool {
+        self.root_group() != Ok(self.group())
+            && self.groups.addresses().is_ok_and(|all| all.is_empty())
+    }
+
+    pub(super) fn all_groups(&self) -> Result<Vec<GroupId>> {
+        if self.awaits_addresses() || self.groups.is_stranded() {
+            return Err(unavailable(
+                self.group(),
+                "the cluster's groups have not been registered yet",
+            ));
+        }
+        Ok(match &*self.groups.addresses()? {
+            [] => vec![self.group()],
+            all => all.iter().map(|one| one.group).collect(),
+        })
+    }
+
+    /// Whether this group serves the partition, as far as this node has applied the log.
+    pub(crate) fn serves(&self, partition: &Partition) -> Result<bool> {
+        if partition.is_root() {
+            return Ok(self.root_group()? == self.group());
+        }
+        let tenancy = self.stored(partition.tenancy(&*self.consensus.view()))?;
+        Ok(tenancy.is_some_and(|tenancy| tenancy.state.serves()))
+    }
+
+    pub(super) fn inspect(&self, view: &dyn View, partition: &Partition) -> Result<Inspection> {
+        Ok(Inspection {
+            tenancy: self.stored(partition.tenancy(view))?,
+            reservation: self.stored(List::Reservations.get(view, partition))?,
+            partitions: self.stored(catalog::count(view))?,
+        })
+    }
+
+    /// Asks all groups, but stops at the first that serves the partition.
+    pub(super) async fn survey(&self, request: &Request, deadline: Mono) -> Result<Survey> {
+        let deadline = deadline.min(self.env.clock.mono() + SURVEY);
+        let ask = |group| async move {
+            (
+                group,
+                self.ask::<Inspection>(group, request, deadline).await,
+            )
+        };
+        let mut responses: FuturesUnordered<_> = self.all_groups()?.into_iter().map(ask).collect();
+        let mut survey = Survey::default();
+        while !survey
+            .newest()
+            .is_some_and(|(_, tenancy)| tenancy.state.serves())
+            && let Some((group, response)) = responses.next().await
+        {
+            match response {
+                Ok(found) => survey.responses.push((group, found)),
+                Err(problem) => survey.failure = Some(problem),
+            }
+        }
+        Ok(survey)
+    }
+
+    /// The group to send a request to. This is only a hint: that group checks its own records.
+    pub(crate) async fn locate(&self, partition: &Partition, deadline: Mono) -> Result<GroupId> {
+        if partition.is_root() {
+            return self.root_group();
+        }
+        if let Some(group) = self.groups.route(partition) {
+            return Ok(group);
+        }
+        let survey = Box::pin(self.survey(&Request::Locate(partition.clone()), deadline)).await?;
+        let (group, _) = survey.holder(partition)?;
+        self.groups.set_route(
+            partition,
+            Some(group).filter(|group| *group != self.group()),
+        );
+        Ok(group)
+    }
+}

@@ -1,0 +1,271 @@
+//! Registers groups, and distributes their addresses and the application from group 0.
+
+use std::{sync::Arc, time::Duration};
+
+use flower_api::{
+    GroupId,
+    admin::{self, Deployed, Done},
+    partitions::{GroupAddresses, MAX_GROUPS, Partitioning, SetGroups, code},
+    wire::Problem,
+};
+use flower_engine::{
+    View, deploy,
+    partition::{
+        self, Command, Partition,
+        catalog::{self, Config, List},
+    },
+};
+use futures::future::join_all;
+use http::uri::Authority;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Result,
+    admin::invalid,
+    locate::SURVEY,
+    rpc::{Request, conflict},
+};
+use crate::{env::Mono, group::service::Service};
+
+/// How long a deployment request waits for the partitions before it reports its progress.
+const ROLLOUT_WAIT: Duration = Duration::from_secs(5);
+const POLL: Duration = Duration::from_millis(50);
+const MAX_NODES: usize = 16;
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct GroupStatus {
+    /// The version of the settings that the group has; 0 for those of another cluster.
+    version: u64,
+    counts: Partitioning,
+    /// One of the failed partitions, and its reason.
+    failure: Option<(Partition, String)>,
+    /// Whether the group has an application in its own `_`.
+    standalone: bool,
+}
+
+/// The state of a rollout across all groups.
+#[derive(Default)]
+struct Progress {
+    counts: Partitioning,
+    failure: Option<(Partition, String)>,
+    /// Groups that are unavailable or do not have the bundle yet.
+    waiting: Vec<String>,
+}
+
+impl Service {
+    pub(crate) fn partitioning(&self, view: &dyn View) -> Result<Partitioning> {
+        let count = |list: List| self.stored(list.count(view));
+        let partitions = self.stored(catalog::count(view))?;
+        Ok(Partitioning {
+            groups: self.groups.addresses()?.to_vec(),
+            partitions,
+            deploying: partitions.min(count(List::Outdated)? + count(List::Backfilling)?),
+            failed: count(List::Failed)?,
+        })
+    }
+
+    pub(super) fn group_status(&self, view: &dyn View) -> Result<GroupStatus> {
+        let mut failure = None;
+        for partition in self.stored(List::Failed.first(view, 1))? {
+            failure = self
+                .stored(deploy::failed(&partition.within(view)))?
+                .map(|failed| (partition, failed.why));
+        }
+        let config = self
+            .stored(catalog::config(view))?
+            .filter(|_| !self.groups.is_stranded());
+        Ok(GroupStatus {
+            version: config.map_or(0, |config| config.version),
+            counts: self.partitioning(view)?,
+            failure,
+            standalone: self.stored(deploy::active(view))?.is_some(),
+        })
+    }
+
+    /// Leader of group 0 only. Registration is permanent, so new groups are checked first.
+    pub(crate) async fn set_groups(&self, call: SetGroups, deadline: Mono) -> Result<Done> {
+        check_addresses(&call.groups).map_err(invalid)?;
+        let cluster = self
+            .consensus
+            .me()
+            .cluster()
+            .filter(|_| self.group().0 == 0);
+        let cluster =
+            cluster.ok_or_else(|| conflict("register groups through a node of group 0".into()))?;
+        self.act_for(&call.fence, deadline).await?;
+        let new = &call.groups[self.groups.addresses()?.len().clamp(1, call.groups.len())..];
+        for GroupAddresses { group, .. } in new {
+            let status = self
+                .exchange(
+                    *group,
+                    &call.groups,
+                    &Request::Status,
+                    self.env.clock.mono() + SURVEY,
+                )
+                .await?;
+            if serde_json::from_value(status).is_ok_and(|status: GroupStatus| status.standalone) {
+                return Err(conflict(format!(
+                    "group {group} has its own application and data; only an empty group can join"
+                )));
+            }
+        }
+        self.run_here(
+            Arc::new(Command::SetGroups(cluster, call.groups.clone())),
+            deadline,
+        )
+        .await?;
+        for GroupAddresses { group, .. } in new {
+            self.configure(*group, deadline).await?;
+        }
+        Ok(self.done())
+    }
+
+    pub(super) fn config(&self) -> Result<Option<Config>> {
+        self.stored(catalog::config(&*self.consensus.view()))
+    }
+
+    /// Sends the current settings to a group unless it has them.
+    pub(super) async fn configure(&self, group: GroupId, deadline: Mono) -> Result<()> {
+        let status: GroupStatus = self
+            .ask(
+                group,
+                &Request::Status,
+                deadline.min(self.env.clock.mono() + SURVEY),
+            )
+            .await?;
+        let view = self.consensus.view();
+        let Some(config) = self
+            .stored(catalog::config(&*view))?
+            .filter(|config| config.version > status.version)
+        else {
+            return Ok(());
+        };
+        let bundle = self.stored(partition::shared_bundle(&*view, &config))?;
+        drop(view);
+        self.run_in(group, Command::Configure(config, bundle), deadline)
+            .await
+    }
+
+    /// Waits until every partition has accepted or rejected the bundle that `_` now runs.
+    /// Deploying it again afterwards retries those that rejected it.
+    pub(crate) async fn roll_out(&self, deployed: &Deployed, deadline: Mono) -> Result<()> {
+        if self.config()?.is_none() {
+            return Ok(());
+        }
+        let until = deadline.min(self.env.clock.mono() + ROLLOUT_WAIT);
+        let again = !deployed.changed && {
+            let before = self.progress().await?;
+            before.is_settled() && before.counts.failed > 0
+        };
+        self.run_here(Arc::new(Command::RollOut { again }), deadline)
+            .await?;
+        loop {
+            let progress = self.progress().await?;
+            if progress.is_settled() || self.env.clock.mono() + POLL >= until {
+                return progress.outcome(deployed);
+            }
+            self.env.sleep(POLL).await;
+        }
+    }
+
+    /// Whether any group has named partitions, or cannot say.
+    pub(crate) async fn has_named_partitions(&self) -> Result<bool> {
+        if self.config()?.is_none() {
+            return Ok(false);
+        }
+        let all = self.progress().await?;
+        Ok(all.counts.partitions > 0 || !all.waiting.is_empty())
+    }
+
+    async fn progress(&self) -> Result<Progress> {
+        let (groups, deadline) = (self.all_groups()?, self.env.clock.mono() + SURVEY);
+        let rollout = self.config()?.map_or(0, |config| config.rollout);
+        let statuses = join_all(
+            groups
+                .iter()
+                .map(|group| self.ask::<GroupStatus>(*group, &Request::Status, deadline)),
+        )
+        .await;
+        let mut progress = Progress::default();
+        for (group, status) in groups.into_iter().zip(statuses) {
+            let Some(status) = status.ok().filter(|status| status.version >= rollout) else {
+                progress.waiting.push(group.to_string());
+                continue;
+            };
+            progress.counts.partitions += status.counts.partitions;
+            progress.counts.deploying += status.counts.deploying;
+            progress.counts.failed += status.counts.failed;
+            progress.failure = progress.failure.or(status.failure);
+        }
+        Ok(progress)
+    }
+}
+
+impl Progress {
+    fn is_settled(&self) -> bool {
+        self.counts.deploying == 0 && self.waiting.is_empty()
+    }
+
+    fn outcome(&self, deployed: &Deployed) -> Result<()> {
+        let Partitioning {
+            partitions,
+            deploying,
+            failed,
+            ..
+        } = self.counts;
+        let hash = &deployed.hash;
+        let mut problem = match &self.failure {
+            _ if !self.is_settled() => {
+                let mut detail = format!(
+                    "deploying {hash:.12}: {} of {partitions} partitions",
+                    partitions - deploying
+                );
+                if !self.waiting.is_empty() {
+                    detail += &format!(", waiting for group {}", self.waiting.join(", "));
+                }
+                detail += "; deploy the same bundle again to wait for it, or check `flower partition list`";
+                Problem::new(503, admin::code::BUILDING, "Build in progress", detail).retryable()
+            }
+            None => return Ok(()),
+            Some((partition, why)) => {
+                let detail = format!(
+                    "{hash:.12} is deployed, but {failed} of {partitions} named partitions rejected it and keep \
+                     their previous version; `flower partition list` shows them. Partition '{partition}': {why}"
+                );
+                Problem::new(409, code::REJECTED, "Deployment incomplete", detail)
+            }
+        };
+        problem.data = serde_json::to_value(deployed).ok();
+        Err(Box::new(problem))
+    }
+}
+
+fn check_addresses(groups: &[GroupAddresses]) -> std::result::Result<(), String> {
+    let in_order = groups
+        .iter()
+        .zip(0..)
+        .all(|(one, number)| one.group.0 == number);
+    if !in_order || !(1..=MAX_GROUPS as usize).contains(&groups.len()) {
+        return Err(format!(
+            "list 1 to {MAX_GROUPS} groups, numbered in order from 0"
+        ));
+    }
+    let valid = |address: &str| {
+        !address.contains('@')
+            && address
+                .parse()
+                .is_ok_and(|at: Authority| at.port().is_some())
+    };
+    for GroupAddresses { group, nodes } in groups {
+        if !(1..=MAX_NODES).contains(&nodes.len())
+            || !nodes
+                .iter()
+                .all(|node| valid(&node.client) && valid(&node.admin))
+        {
+            return Err(format!(
+                "group {group} needs 1 to {MAX_NODES} nodes, with addresses of the form host:port"
+            ));
+        }
+    }
+    Ok(())
+}

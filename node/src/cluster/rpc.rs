@@ -1,0 +1,223 @@
+//! Requests between groups: postcard to the admin port, answered with JSON. All are idempotent.
+
+use std::{sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use flower_api::{
+    ClusterId, GroupId, admin,
+    partitions::{GroupAddresses, code},
+    wire::{self, Problem, ReadClass},
+};
+use flower_engine::{
+    partition::{Change, Command, Partition},
+    sequencer::Work,
+};
+use http::{HeaderValue, header::AUTHORIZATION};
+use http_body_util::Full;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::{Result, groups::unavailable};
+use crate::{
+    env::Mono, group::service::Service, net::forward::NoAnswer, partition::write::route::Origin,
+};
+
+pub(crate) const PATH: &str = "/v1/admin/internal/1";
+
+/// How long one node may take before the next is tried.
+const ATTEMPT: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(25);
+
+/// Errors that another node, token or moment may not have.
+const TRANSIENT: [&str; 5] = [
+    admin::code::NOT_LEADER,
+    wire::code::NO_QUORUM,
+    wire::code::NOT_READY,
+    wire::code::TIMEOUT,
+    wire::code::UNAUTHENTICATED,
+];
+
+/// Only append variants.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) enum Request {
+    /// The group's records of a partition.
+    Inspect(Partition),
+    /// The same, but without a quorum round trip if the node serves the partition.
+    Locate(Partition),
+    Status,
+    /// A page of the partitions after this name.
+    List(String),
+    /// A command for the leader.
+    Run(Arc<Command>),
+}
+
+/// The cluster and group that a request is meant for.
+type Recipient = (Option<ClusterId>, GroupId);
+
+impl Service {
+    pub(super) async fn ask<T: DeserializeOwned>(
+        &self,
+        group: GroupId,
+        request: &Request,
+        deadline: Mono,
+    ) -> Result<T> {
+        let addresses = self.groups.addresses()?;
+        let response = self.exchange(group, &addresses, request, deadline).await?;
+        serde_json::from_value(response)
+            .map_err(|why| unavailable(group, &format!("invalid response: {why}")))
+    }
+
+    pub(super) async fn run_in(
+        &self,
+        group: GroupId,
+        command: Command,
+        deadline: Mono,
+    ) -> Result<()> {
+        self.ask(group, &Request::Run(Arc::new(command)), deadline)
+            .await
+    }
+
+    /// Sends a request to any node of a group, and retries until the deadline.
+    pub(super) async fn exchange(
+        &self,
+        group: GroupId,
+        addresses: &[GroupAddresses],
+        request: &Request,
+        deadline: Mono,
+    ) -> Result<Value> {
+        let recipient: Recipient = (self.consensus.me().cluster(), group);
+        let body: Bytes = postcard::to_stdvec(&(recipient, request))
+            .unwrap_or_default()
+            .into();
+        let mut token = 0;
+        loop {
+            let origin = Origin {
+                request_id: format!("group-{}", self.group()),
+                authorization: self.authorization(token),
+                forwarded: false,
+                deadline: deadline.min(self.env.clock.mono() + ATTEMPT),
+            };
+            let result = match group == self.group() {
+                true => Box::pin(self.respond(request, &body, &origin)).await,
+                false => Box::pin(self.send(group, addresses, &body, &origin)).await,
+            };
+            let problem = match result {
+                Err(problem) if TRANSIENT.contains(&&*problem.code) => problem,
+                result => return result,
+            };
+            if self.env.clock.mono() + PAUSE >= deadline {
+                let mut failure = unavailable(group, &problem.detail);
+                if matches!(request, Request::Run(_)) {
+                    failure.outcome = wire::Outcome::Unknown;
+                }
+                return Err(failure);
+            }
+            // During a rotation, the other node may know only some of our tokens.
+            token += usize::from(problem.code == wire::code::UNAUTHENTICATED);
+            self.env.sleep(PAUSE).await;
+        }
+    }
+
+    fn authorization(&self, token: usize) -> Option<HeaderValue> {
+        let token = self.groups.tokens.get()?.admin_token(token)?;
+        let mut value = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
+        value.set_sensitive(true);
+        Some(value)
+    }
+
+    /// One attempt, on the first node that accepts a connection.
+    async fn send(
+        &self,
+        group: GroupId,
+        addresses: &[GroupAddresses],
+        body: &Bytes,
+        origin: &Origin,
+    ) -> Result<Value> {
+        for _ in 0..self.groups.contact(group, addresses)?.nodes {
+            let contact = self.groups.contact(group, addresses)?;
+            let address = &contact.address.admin;
+            let mut request = http::Request::post(format!("http://{address}{PATH}"));
+            if let Some(authorization) = &origin.authorization {
+                request = request.header(AUTHORIZATION, authorization);
+            }
+            let request = request.body(Full::new(body.clone())).unwrap_or_default();
+            let response = self.groups.forwarder.send(request, origin.deadline).await;
+            let silent = || {
+                let detail = format!("no valid response from {address}");
+                Box::new(Problem::new(504, wire::code::TIMEOUT, "Timeout", detail))
+            };
+            if !response
+                .as_ref()
+                .is_ok_and(|response| response.status.is_success())
+            {
+                self.groups.avoid(&contact);
+            }
+            return match response {
+                Ok(response) if response.status.is_success() => {
+                    serde_json::from_slice(&response.body).map_err(|_| silent())
+                }
+                Ok(response) => {
+                    Err(serde_json::from_slice(&response.body).unwrap_or_else(|_| silent()))
+                }
+                Err(NoAnswer::Broken) => Err(silent()),
+                Err(NoAnswer::NotSent) => continue,
+            };
+        }
+        Err(unavailable(group, "none of its nodes accepts connections"))
+    }
+
+    /// Serves a request from another node.
+    pub(crate) async fn serve_peer(&self, body: &Bytes, origin: &Origin) -> Result<Value> {
+        let (recipient, request): (Recipient, Request) = postcard::from_bytes(body).map_err(|why| {
+            let detail = format!("cannot decode a request from another group ({why}); run the same release in all groups");
+            Problem::new(400, wire::code::MALFORMED, "Malformed request", detail)
+        })?;
+        self.takes_part()?;
+        if recipient != (self.consensus.me().cluster(), self.group()) {
+            return Err(conflict(format!(
+                "an address of group {} leads to a node of another group or cluster; check the \
+                 addresses, and bootstrap every group with the same cluster id",
+                recipient.1
+            )));
+        }
+        self.respond(&request, body, origin).await
+    }
+
+    async fn respond(&self, request: &Request, body: &Bytes, origin: &Origin) -> Result<Value> {
+        let fresh = || self.reader.view(ReadClass::Fresh, origin.deadline);
+        Ok(match request {
+            Request::Locate(partition) if self.serves(partition)? => {
+                json!(self.inspect(&*self.consensus.view(), partition)?)
+            }
+            Request::Inspect(partition) | Request::Locate(partition) => {
+                json!(self.inspect(&*fresh().await?, partition)?)
+            }
+            Request::Status => json!(self.group_status(&*fresh().await?)?),
+            Request::List(after) => json!(self.list_page(&*fresh().await?, after)?),
+            Request::Run(command) => {
+                let above = self.settings.admin_above_peer;
+                match self.router.admin_there(PATH, body, origin, above).await {
+                    Some(response) => response?,
+                    None => json!(self.run_here(command.clone(), origin.deadline).await?),
+                }
+            }
+        })
+    }
+
+    /// Runs a command if this node leads.
+    pub(super) async fn run_here(&self, command: Arc<Command>, deadline: Mono) -> Result<()> {
+        if let Command::Change(.., Change::Create(_) | Change::Offer | Change::Receive(..)) =
+            *command
+            && let Some(full) = self.storage_full()
+        {
+            return Err(Box::new(full));
+        }
+        self.lead_gated(Work::Partitions(command), deadline)
+            .await
+            .map(drop)
+    }
+}
+
+pub(super) fn conflict(detail: String) -> Box<Problem> {
+    Box::new(Problem::new(409, code::CONFLICT, "Conflict", detail))
+}

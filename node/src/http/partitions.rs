@@ -1,0 +1,158 @@
+//! Admin routes for partitions and groups, and the routing of admin requests to a partition.
+
+use axum::{
+    Router,
+    body::Body,
+    extract::{Request, State},
+    middleware::Next,
+    response::Response,
+    routing::{get, post},
+};
+use flower_api::{limits::MIB, partitions::path, wire::Problem};
+use flower_engine::partition::Partition;
+use http::Uri;
+
+use super::{
+    Front,
+    admin::{BODY, ESCAPED, LIMIT, answer, led, origin},
+    auth::Api,
+    body::{self, Bound},
+    problem::respond,
+    proxy::{Proxy, is_local},
+};
+use crate::{cluster::rpc, group::service::Service, partition};
+
+/// The routes that every node serves itself.
+pub(super) fn routes() -> Router<Front> {
+    Router::new()
+        .route(path::PARTITIONS, get(list).post(create))
+        .route(path::DELETE, post(delete))
+        .route(path::MOVE, post(relocate))
+        .route(path::GROUPS, get(groups))
+        .route(rpc::PATH, post(internal))
+}
+
+/// The partition in an admin path, if it names one.
+pub(super) fn scope(uri: &Uri) -> Result<Option<Partition>, Box<Problem>> {
+    let name = uri
+        .path()
+        .strip_prefix(path::SCOPE)
+        .and_then(|rest| rest.split('/').next());
+    name.map(partition::parse).transpose()
+}
+
+impl Front {
+    /// The service, set to the partition of an admin path.
+    pub(super) fn service_for(&self, uri: &Uri) -> Result<Service, Box<Problem>> {
+        let mut service = self.service()?;
+        service.partition = scope(uri)?.unwrap_or_default();
+        Ok(service)
+    }
+
+    /// The limit of a body that may hold a bundle and a batch of records.
+    fn largest_body(&self) -> Bound {
+        Bound {
+            what: "the request body",
+            bytes: ESCAPED * self.0.settings.bundle_bytes + 8 * MIB,
+            setting: "FLOWER_LIMIT_BUNDLE",
+        }
+    }
+}
+
+/// Middleware that proxies a request unless this group serves its partition.
+pub(super) async fn route(State(front): State<Front>, request: Request, next: Next) -> Response {
+    let (parts, mut body) = request.into_parts();
+    let id = front.request_id(&parts);
+    let deadline = front.0.env.clock.mono() + LIMIT;
+    let proxied = async {
+        front.authenticate(Api::Admin, &parts.headers)?;
+        let service = &front.service_for(&parts.uri)?;
+        let partition = &service.partition;
+        if is_local(&front, service, partition, &parts.headers)? {
+            return Ok(None);
+        }
+        let bytes = body::read(
+            &front.0.env,
+            std::mem::take(&mut body),
+            front.largest_body(),
+            deadline,
+        )
+        .await?;
+        body = Body::from(bytes.clone());
+        Proxy {
+            service,
+            partition,
+            api: Api::Admin,
+            parts: &parts,
+            body: &bytes,
+            id: &id,
+            deadline,
+        }
+        .run()
+        .await
+    };
+    match proxied.await {
+        Ok(Some(response)) => response,
+        Ok(None) => next.run(Request::from_parts(parts, body)).await,
+        Err(problem) => respond(*problem, &id),
+    }
+}
+
+async fn list(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        front.service()?.list_partitions().await
+    })
+    .await
+}
+
+async fn create(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let call = body::json(&bytes)?;
+        front.service()?.create_partition(call, deadline).await
+    })
+    .await
+}
+
+async fn delete(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let call = body::json(&bytes)?;
+        front.service()?.delete_partition(call, deadline).await
+    })
+    .await
+}
+
+async fn relocate(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let call = body::json(&bytes)?;
+        front.service()?.move_partition(call, deadline).await
+    })
+    .await
+}
+
+async fn groups(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        front.service()?.groups.addresses()
+    })
+    .await
+}
+
+pub(super) async fn set_groups(State(front): State<Front>, request: Request) -> Response {
+    let bound = Bound { bytes: MIB, ..BODY };
+    led(
+        front,
+        request,
+        bound,
+        |service, bytes, deadline| async move {
+            service.set_groups(body::json(&bytes)?, deadline).await
+        },
+    )
+    .await
+}
+
+async fn internal(State(front): State<Front>, request: Request) -> Response {
+    let ((origin, request), bound) = (origin(&front, request), front.largest_body());
+    answer(front, request, bound, |front, bytes, _| async move {
+        front.service()?.serve_peer(&bytes, &origin).await
+    })
+    .await
+}

@@ -1,0 +1,290 @@
+//! Proxies a request to the group that serves its partition. It crosses groups at most once.
+
+use std::{sync::atomic::Ordering, time::Duration};
+
+use axum::{body::Body, response::Response};
+use bytes::Bytes;
+use flower_api::{
+    GroupId,
+    partitions::{GROUP_HEADER, code},
+    wire::{self, Problem, header},
+};
+use flower_engine::partition::Partition;
+use futures::StreamExt;
+use http::{HeaderMap, HeaderName, Request, StatusCode, header as standard, request::Parts};
+use http_body_util::{BodyExt, Full, Limited};
+
+use super::{
+    Front, Verdict,
+    auth::Api,
+    names,
+    problem::{not_ready, set},
+};
+use crate::{
+    cluster::groups::{Contact, unavailable},
+    env::Mono,
+    group::service::Service,
+    net::{dial::Answer, forward::NoAnswer},
+    partition::write::route::{doubtful, still},
+};
+
+/// Marks a proxied request. Its value is the cluster id.
+const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxied-by");
+
+/// The request headers that are passed on.
+const REQUEST_HEADERS: [HeaderName; 7] = [
+    standard::AUTHORIZATION,
+    standard::CONTENT_TYPE,
+    standard::IF_NONE_MATCH,
+    HeaderName::from_static("last-event-id"),
+    names::IDEMPOTENCY_KEY,
+    names::KEY_MINTED,
+    names::READ,
+];
+
+const PAUSE: Duration = Duration::from_millis(10);
+const MAX_PAUSE: Duration = Duration::from_millis(250);
+/// The other node's deadline is this much earlier, so that its error arrives in time.
+const MARGIN: Duration = Duration::from_millis(100);
+const PROBLEM_BYTES: usize = 1 << 20;
+
+type Result<T> = std::result::Result<T, Box<Problem>>;
+
+/// Whether this node handles the request itself.
+pub(super) fn is_local(
+    front: &Front,
+    service: &Service,
+    partition: &Partition,
+    headers: &HeaderMap,
+) -> Result<bool> {
+    let serves = service.serves(partition)?;
+    let Some(cluster) = headers.get(PROXIED_BY) else {
+        // A follower has already routed the request, and its handler checks ownership again.
+        return Ok(serves || (headers.contains_key(names::FORWARDED_BY) && !partition.is_root()));
+    };
+    if service
+        .consensus
+        .me()
+        .cluster()
+        .is_none_or(|ours| ours.0 != *cluster)
+    {
+        return Err(not_ready(
+            "a group address leads to a node of another cluster; register the groups again",
+        ));
+    }
+    match &**front.0.verdict.load() {
+        // The Service would not have chosen this node either.
+        Verdict::NotReady(why) => Err(not_ready(format!("the node is not ready: {why}"))),
+        Verdict::Ready if serves => Ok(true),
+        Verdict::Ready => Err(partition.moving()),
+    }
+}
+
+/// An authenticated request for a partition that this group does not serve.
+pub(super) struct Proxy<'a> {
+    pub service: &'a Service,
+    pub partition: &'a Partition,
+    pub api: Api,
+    pub parts: &'a Parts,
+    pub body: &'a Bytes,
+    pub id: &'a str,
+    pub deadline: Mono,
+}
+
+/// The history of a request's attempts.
+#[derive(Default)]
+struct Attempts {
+    /// Whether one of them may have had an effect.
+    uncertain: bool,
+    /// Nodes in a row that refused the connection.
+    refused: usize,
+}
+
+enum Attempt {
+    Done(Response),
+    Retry(Box<Problem>),
+}
+
+impl Proxy<'_> {
+    /// The other group's response, or `None` if this group serves the partition after all.
+    /// Waits out a move, and tries the group's other nodes if one is down.
+    pub async fn run(self) -> Result<Option<Response>> {
+        let Self {
+            service,
+            partition,
+            deadline,
+            ..
+        } = self;
+        let (mut attempts, mut pause) = (Attempts::default(), Duration::ZERO);
+        let problem = loop {
+            let attempt = match service.locate(partition, deadline).await {
+                Ok(group) if group != service.group() => self.attempt(group, &mut attempts).await,
+                Ok(_) if !service.serves(partition)? => Ok(Attempt::Retry(partition.moving())),
+                // The local handler would not know of the earlier attempt.
+                Ok(_) if attempts.uncertain => Err(partition.moving()),
+                Ok(_) => return Ok(None),
+                Err(problem) if problem.code == code::MOVING => Ok(Attempt::Retry(problem)),
+                Err(problem) => Err(problem),
+            };
+            match attempt {
+                Ok(Attempt::Done(response)) => return Ok(Some(response)),
+                Ok(Attempt::Retry(_)) if service.env.clock.mono() + pause + MARGIN < deadline => {
+                    service.env.sleep(pause).await;
+                    pause = (pause * 3 / 2).clamp(PAUSE, MAX_PAUSE);
+                }
+                Ok(Attempt::Retry(problem)) | Err(problem) => break problem,
+            }
+        };
+        Err(still(problem, attempts.uncertain))
+    }
+
+    async fn attempt(&self, group: GroupId, attempts: &mut Attempts) -> Result<Attempt> {
+        let groups = &self.service.groups;
+        let contact = groups.contact(group, &groups.addresses()?)?;
+        let path = self.parts.uri.path();
+        let streams = match self.api {
+            Api::Client => path.split('/').skip(4).eq(["watch"]),
+            Api::Admin => path.ends_with("/export"),
+        };
+        let request = self.request(&contact);
+        let sent = match streams {
+            false => groups.forwarder.send(request, self.deadline).await,
+            true => match Box::pin(self.open(request)).await? {
+                Ok(response) => return Ok(self.done(group, response)),
+                Err(sent) => sent,
+            },
+        };
+        let problem = match &sent {
+            Ok(answer) if answer.status.as_u16() < 400 => None,
+            Ok(answer) => serde_json::from_slice::<Box<Problem>>(&answer.body).ok(),
+            Err(_) => Some(unavailable(group, "none of its nodes responds")),
+        };
+        let changes = self.parts.headers.contains_key(names::IDEMPOTENCY_KEY)
+            || (self.api == Api::Admin && !self.parts.method.is_safe());
+        attempts.uncertain |= changes && matches!(sent, Err(NoAnswer::Broken));
+        attempts.refused = if matches!(sent, Err(NoAnswer::NotSent)) {
+            attempts.refused + 1
+        } else {
+            0
+        };
+        if let Some(problem) = problem
+            .filter(|problem| problem.retryable || problem.code == wire::code::UNKNOWN_PARTITION)
+        {
+            groups.avoid(&contact);
+            let moved = [code::MOVING, wire::code::UNKNOWN_PARTITION].contains(&&*problem.code);
+            // A partition may also have left a group before that went down.
+            if moved || attempts.refused >= contact.nodes || problem.code == wire::code::NO_QUORUM {
+                groups.set_route(self.partition, None);
+            }
+            if attempts.refused > contact.nodes {
+                return Err(problem);
+            }
+            if moved || sent.is_err() || problem.code == wire::code::NOT_READY {
+                attempts.uncertain |= problem.outcome == wire::Outcome::Unknown;
+                return Ok(Attempt::Retry(problem));
+            }
+        }
+        let mut answer = sent.map_err(|_| self.partition.moving())?;
+        if attempts.uncertain {
+            answer = doubtful(answer, self.parts.headers.contains_key(names::KEY_MINTED));
+        }
+        let mut response = Response::new(Body::from(answer.body));
+        (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);
+        Ok(self.done(group, response))
+    }
+
+    fn request(&self, contact: &Contact) -> Request<Full<Bytes>> {
+        let address = match self.api {
+            Api::Client => &contact.address.client,
+            Api::Admin => &contact.address.admin,
+        };
+        let path = self
+            .parts
+            .uri
+            .path_and_query()
+            .map_or("/", |path| path.as_str());
+        let left = (self.deadline - self.service.env.clock.mono()).saturating_sub(MARGIN);
+        let cluster = self.service.consensus.me().cluster().map(|id| id.0);
+        let mut request = Request::builder()
+            .method(&self.parts.method)
+            .uri(format!("http://{address}{path}"))
+            .header(header::REQUEST_ID, self.id)
+            .header(names::DEADLINE_MS, left.as_millis() as u64)
+            .header(PROXIED_BY, cluster.unwrap_or_default());
+        for name in REQUEST_HEADERS {
+            for value in self.parts.headers.get_all(&name) {
+                request = request.header(&name, value);
+            }
+        }
+        request
+            .body(Full::new(self.body.clone()))
+            .unwrap_or_default()
+    }
+
+    /// Opens a streaming response. Any other outcome is returned like that of a plain request.
+    async fn open(
+        &self,
+        request: Request<Full<Bytes>>,
+    ) -> Result<std::result::Result<Response, Sent>> {
+        let Service {
+            groups,
+            watches,
+            env,
+            ..
+        } = self.service;
+        let permit = groups
+            .stream_permits
+            .clone()
+            .try_acquire_owned()
+            .map_err(|_| {
+                let detail =
+                    "this node proxies too many watches; retry shortly or use another node";
+                Problem::new(429, wire::code::OVERLOADED, "Overloaded", detail)
+                    .retryable()
+                    .setting("FLOWER_LIMIT_WATCHES")
+            })?;
+        let (head, body) = match env
+            .until(self.deadline, groups.streams.request(request))
+            .await
+        {
+            Some(Ok(response)) => response.into_parts(),
+            Some(Err(error)) if error.is_connect() => return Ok(Err(Err(NoAnswer::NotSent))),
+            _ => return Ok(Err(Err(NoAnswer::Broken))),
+        };
+        if head.status != StatusCode::OK {
+            let body = env
+                .until(self.deadline, Limited::new(body, PROBLEM_BYTES).collect())
+                .await;
+            let body = body.and_then(|body| body.ok()).ok_or(NoAnswer::Broken);
+            return Ok(Err(body.map(|body| Answer {
+                status: head.status,
+                headers: head.headers,
+                body: body.to_bytes(),
+            })));
+        }
+        let watches = watches.clone();
+        let stream = body.into_data_stream().take_until(async move {
+            watches.closing().await;
+            drop(permit);
+        });
+        let mut response = Response::new(Body::from_stream(stream));
+        *response.headers_mut() = head.headers;
+        Ok(Ok(response))
+    }
+
+    fn done(&self, group: GroupId, mut response: Response) -> Attempt {
+        self.service.groups.proxied.fetch_add(1, Ordering::Relaxed);
+        let headers = response.headers_mut();
+        for name in [
+            standard::CONNECTION,
+            standard::TRANSFER_ENCODING,
+            standard::CONTENT_LENGTH,
+        ] {
+            headers.remove(name);
+        }
+        set(headers, GROUP_HEADER, group);
+        Attempt::Done(response)
+    }
+}
+
+type Sent = std::result::Result<Answer, NoAnswer>;

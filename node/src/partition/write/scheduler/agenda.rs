@@ -1,0 +1,165 @@
+//! The earliest due time of each partition that has pending timers.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flower_api::{PartitionId, jobs::Kind};
+use flower_engine::{
+    Space, View, ViewError,
+    jobs::{self, Declarations, Due},
+    key::meta,
+    partition::{
+        Partition,
+        catalog::{List, Tenancy},
+        owner_of,
+    },
+};
+
+use crate::consensus::storage::recent::Recent;
+
+/// Partitions examined before the scheduler yields.
+const VISITS: usize = 128;
+
+pub(super) type Run = (Partition, Due);
+
+#[derive(Default)]
+pub(super) struct Agenda {
+    declarations: Declarations,
+    /// The log index up to which changes have been noted.
+    seen: Option<u64>,
+    now: u64,
+    /// When to examine each partition next.
+    times: BTreeMap<Partition, u64>,
+    by_time: BTreeSet<(u64, Partition)>,
+    running: BTreeSet<Run>,
+    /// Whether any deployment has declared timers.
+    pub has_timers: bool,
+}
+
+impl Agenda {
+    /// Schedules a visit to each partition whose timers may have changed up to `index`.
+    pub fn follow(
+        &mut self,
+        view: &dyn View,
+        index: u64,
+        recent: &Recent,
+        now: u64,
+    ) -> Result<(), ViewError> {
+        // After the clock has stepped back, pending visits would wait for it to catch up.
+        let steady = std::mem::replace(&mut self.now, now) <= now;
+        let seen = self.seen.replace(index).filter(|_| steady);
+        let Some(entries) = seen.and_then(|seen| recent.with(|ring| ring.since(seen))) else {
+            self.visit_by(&Partition::ROOT, now);
+            for (partition, tenancy) in List::Tenancies.page::<Tenancy>(view, "", usize::MAX)? {
+                if tenancy.state.serves() {
+                    self.visit_by(&partition, now);
+                }
+            }
+            return Ok(());
+        };
+        let keys = entries.iter().flat_map(|entry| entry.keys.iter());
+        let names: BTreeSet<_> = keys
+            .filter_map(|(space, key)| affected(*space, key))
+            .collect();
+        for partition in names.into_iter().flat_map(Partition::new) {
+            self.visit_by(&partition, now);
+        }
+        Ok(())
+    }
+
+    fn visit_by(&mut self, partition: &Partition, at: u64) {
+        let time = self.times.entry(partition.clone()).or_insert(at);
+        self.by_time.remove(&(*time, partition.clone()));
+        *time = at.min(*time);
+        self.by_time.insert((*time, partition.clone()));
+    }
+
+    /// The time of the next visit.
+    pub fn next(&self) -> Option<u64> {
+        self.by_time.first().map(|(at, _)| *at)
+    }
+
+    pub fn finish(&mut self, run: &Run) {
+        self.running.remove(run);
+        self.visit_by(&run.0, self.now);
+    }
+
+    /// Marks up to `room` due timers as running and returns them. Partitions take turns.
+    pub fn take_due(
+        &mut self,
+        view: &dyn View,
+        now: u64,
+        room: usize,
+    ) -> Result<Vec<Run>, ViewError> {
+        let mut runs = Vec::new();
+        for _ in 0..VISITS {
+            let due = runs.len() < room && self.next().is_some_and(|at| at <= now);
+            let Some((_, partition)) = due.then(|| self.by_time.pop_first()).flatten() else {
+                break;
+            };
+            self.times.remove(&partition);
+            if partition.refusal(view)?.is_none() {
+                runs.extend(self.visit(
+                    &partition.within(view),
+                    &partition,
+                    now,
+                    room - runs.len(),
+                )?);
+            }
+        }
+        Ok(runs)
+    }
+
+    fn visit(
+        &mut self,
+        view: &dyn View,
+        partition: &Partition,
+        now: u64,
+        room: usize,
+    ) -> Result<Vec<Run>, ViewError> {
+        let (mut found, mut later) = (Vec::new(), Vec::new());
+        if let Some(deployment) = self.declarations.get(view)?
+            && view.get(Space::Meta, meta::IMPORTING)?.is_none()
+        {
+            for (name, _) in deployment
+                .manifest
+                .jobs
+                .iter()
+                .filter(|(_, job)| job.kind != Kind::Queue)
+            {
+                self.has_timers = true;
+                let limit = found.len() + room;
+                jobs::upcoming(view, deployment, name, |due| {
+                    if due.at > now {
+                        later.push(due.at);
+                        return false;
+                    }
+                    found.extend(
+                        Some((partition.clone(), due)).filter(|run| !self.running.contains(run)),
+                    );
+                    found.len() < limit
+                })?;
+            }
+        }
+        if let Some(at) = (found.len() >= room)
+            .then_some(now)
+            .or(later.into_iter().min())
+        {
+            self.visit_by(partition, at);
+        }
+        found.sort();
+        found.truncate(room);
+        self.running.extend(found.iter().cloned());
+        Ok(found)
+    }
+}
+
+/// The partition whose timers a write to this stored key may change.
+fn affected(space: Space, key: &[u8]) -> Option<&str> {
+    let (name, key) = owner_of(space, key).unwrap_or((PartitionId::ROOT, key));
+    let relevant = match space {
+        Space::Index => key.starts_with(b"__timer_"),
+        Space::Meta => key == meta::ACTIVE || key == meta::IMPORTING || key.starts_with(meta::CRON),
+        _ => false,
+    };
+    relevant.then_some(name)
+}
