@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use flower_api::{
-    ClusterId, GroupId, MemberId,
+    ClusterId, GroupId, MemberId, PartitionId,
     admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fence, OfMember},
     report::{Report, Role},
     wire::{Problem, header},
@@ -54,6 +54,7 @@ pub fn fence(report: &Report) -> Fence {
 pub struct Cluster {
     admin: SimAdmin,
     calls: Http,
+    partition: &'static str,
 }
 
 impl Cluster {
@@ -62,7 +63,14 @@ impl Cluster {
         Self {
             admin: SimAdmin(Http::new(name, audit, ADMIN_TOKEN, true)),
             calls: Http::new(name, audit, CLIENT_TOKEN, true),
+            partition: PartitionId::ROOT,
         }
+    }
+
+    /// Sends calls and watches to this partition.
+    #[must_use]
+    pub fn in_partition(self, partition: &'static str) -> Self {
+        Self { partition, ..self }
     }
 
     /// The admin API.
@@ -96,7 +104,7 @@ impl Cluster {
         }
     }
 
-    /// Makes a group of `hosts` and deploys the world's application.
+    /// Forms a group of `hosts`. In group 0, it also deploys the workload's application.
     ///
     /// # Panics
     /// When a node refuses for good.
@@ -109,7 +117,7 @@ impl Cluster {
         let call = Bootstrap {
             fence: fence(&first),
             cluster: ClusterId("simulated".into()),
-            group: GroupId(0),
+            group: first.identity.group,
             member,
             address: peer(&hosts[0]),
             size: hosts.len() as u32,
@@ -125,6 +133,9 @@ impl Cluster {
         let (leader, report) = self.leader(hosts).await;
         let formed = self.admin.formed(&endpoint(&leader), &fence(&report)).await;
         formed.expect("the leader marks the group");
+        if call.group != GroupId(0) {
+            return;
+        }
         let deploy = Deploy {
             fence: fence(&report),
             source: APP.into(),
@@ -182,7 +193,7 @@ impl Cluster {
 
     /// Calls a mutation once.
     pub async fn mutate(&self, host: &str, name: &str, key: &str, args: &Value) -> Ended {
-        let path = format!("/v1/p/_/m/{name}");
+        let path = format!("/v1/p/{}/m/{name}", self.partition);
         self.send(host, &path, (header::IDEMPOTENCY_KEY, key), args)
             .await
     }
@@ -259,7 +270,13 @@ impl Target for Cluster {
     ) -> Option<Stream> {
         let authority = format!("{host}:{CLIENT}");
         self.calls
-            .stream(&authority, "/v1/p/_/watch", headers, body, CALL_LIMIT)
+            .stream(
+                &authority,
+                &format!("/v1/p/{}/watch", self.partition),
+                headers,
+                body,
+                CALL_LIMIT,
+            )
             .await
     }
 
@@ -268,7 +285,7 @@ impl Target for Cluster {
     }
 
     async fn query(&self, host: &str, name: &str, class: &str, args: &Value) -> Ended {
-        let path = format!("/v1/p/_/q/{name}");
+        let path = format!("/v1/p/{}/q/{name}", self.partition);
         self.send(host, &path, (header::READ, class), args).await
     }
 }

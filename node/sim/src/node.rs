@@ -38,6 +38,14 @@ pub const PEER: u16 = flower_api::ports::PEER;
 /// The admin port.
 pub const ADMIN: u16 = flower_api::ports::ADMIN;
 
+/// The group of a host: N if its name starts with `gN-`, and otherwise 0.
+pub fn group_of(host: &str) -> GroupId {
+    let number = host
+        .strip_prefix('g')
+        .and_then(|rest| rest.split_once('-')?.0.parse().ok());
+    GroupId(number.unwrap_or(0))
+}
+
 /// Settings of a node that a plan draws.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NodeLimits {
@@ -260,7 +268,7 @@ impl Program {
                 log_tail_bytes: limits.log_tail_bytes,
                 page_cache_bytes: limits.page_cache_bytes,
                 value_cache_bytes: 1 << 20,
-                group: GroupId(0),
+                group: group_of(&self.name),
             },
             consensus: ConsensusSettings {
                 snapshot_after_log_bytes: limits.snapshot_after_log_bytes,
@@ -277,6 +285,7 @@ impl Program {
                 limits: Limits::default(),
                 retention_ms: limits.retention_ms,
                 queue: limits.queue,
+                join_cluster: true,
                 // As many as a node has by default: with fewer no mutation is ever prepared
                 // beside another.
                 workers: Workload::default().workers,

@@ -1,5 +1,7 @@
 //! Timers and leases under power cuts, partitions and clock steps, which begin while the feature
-//! level is being raised. `JOB_SEEDS=N` runs more seeds.
+//! level is being raised. `JOB_SEEDS=N` runs more seeds, from `JOB_FIRST_SEED`.
+
+mod tenants;
 
 use std::{cell::Cell, rc::Rc, time::Duration};
 
@@ -15,7 +17,7 @@ use flower_sim::{
 use rand::{Rng, rngs::StdRng};
 use serde_json::json;
 
-const APP: &str = include_str!("../../tests/jobs/app.js");
+const APP: &str = include_str!("../../../tests/jobs/app.js");
 const JOBS: u64 = 150;
 
 async fn sleep(ms: u64) {
@@ -117,6 +119,26 @@ fn inject_fault(stage: &mut Stage, rng: &mut StdRng) {
     pass(stage, rng.random_range(1_000..3_000));
 }
 
+/// All events, once they are complete or two minutes have passed.
+async fn settled_events(cluster: &Cluster) -> Vec<Event> {
+    let mut events = Vec::new();
+    for _ in 0..120 {
+        let rows = cluster.read(&hosts(), "events", "fresh", &json!({})).await;
+        events = serde_json::from_value(rows).unwrap();
+        if violation(&events, JOBS).is_none() {
+            break;
+        }
+        sleep(1_000).await;
+    }
+    events
+}
+
+fn seeds(count: u64) -> std::ops::Range<u64> {
+    let setting = |name, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
+    let first = setting("JOB_FIRST_SEED", 1);
+    first..first + setting("JOB_SEEDS", count)
+}
+
 fn simulate(seed: u64) -> Vec<Event> {
     let mut stage = Stage::with(seed, NodeLimits::small_log());
     let (produced, stale) = (Rc::new(Cell::new(false)), Rc::new(Cell::new(0)));
@@ -143,18 +165,9 @@ fn simulate(seed: u64) -> Vec<Event> {
             inject_fault(&mut stage, &mut rng);
         }
     }
-    let events = stage.world.script(|name, audit| async move {
-        let (cluster, mut events) = (Cluster::new(&name, &audit), Vec::new());
-        for _ in 0..120 {
-            let rows = cluster.read(&hosts(), "events", "fresh", &json!({})).await;
-            events = serde_json::from_value(rows).unwrap();
-            if violation(&events, JOBS).is_none() {
-                break;
-            }
-            sleep(1_000).await;
-        }
-        events
-    });
+    let events = stage
+        .world
+        .script(|name, audit| async move { settled_events(&Cluster::new(&name, &audit)).await });
     stage.world.same_state(&hosts());
     assert!(stale.get() > 0, "seed {seed} never used a stale lease");
     events
@@ -162,8 +175,7 @@ fn simulate(seed: u64) -> Vec<Event> {
 
 #[test]
 fn every_job_takes_effect_once() {
-    let seeds = std::env::var("JOB_SEEDS").map_or(3, |n| n.parse().unwrap());
-    for seed in 1..=seeds {
+    for seed in seeds(3) {
         let events = entropy::with_seed(seed, move || simulate(seed));
         assert_eq!(violation(&events, JOBS), None, "seed {seed}");
 
