@@ -91,6 +91,51 @@ fn script(name: &str) {
     assert!(ended.expect("node is on PATH").success(), "{name}");
 }
 
+/// Runs a script that starts its own cluster with `flower dev`.
+fn cluster_script(name: &str) {
+    let data = tempfile::tempdir().unwrap();
+    let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/client");
+    let status = Command::new("node")
+        .arg(scripts.join(name))
+        .arg(env!("CARGO_BIN_EXE_flower"))
+        .arg(data.path())
+        .status();
+    assert!(status.expect("node is on PATH").success(), "{name}");
+}
+
+#[test]
+fn the_client_keeps_partitions_apart_and_follows_a_move() {
+    cluster_script("partitions.mjs");
+}
+
+#[test]
+fn the_client_trusts_a_private_ca_and_reports_rejected_certificates() {
+    let dir = tempfile::tempdir().unwrap();
+    let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let certificate = dir.path().join("tls.crt");
+    std::fs::write(&certificate, issued.cert.pem()).unwrap();
+    std::fs::write(
+        dir.path().join("tls.key"),
+        issued.signing_key.serialize_pem(),
+    )
+    .unwrap();
+    let dev = Dev::start(dir.path());
+    for trusted in [false, true] {
+        let status = Command::new("node")
+            .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/client/tls.mjs"))
+            .args([dev.port.to_string(), trusted.to_string()])
+            .current_dir(&dir)
+            .envs(trusted.then_some(("NODE_EXTRA_CA_CERTS", &certificate)))
+            .status();
+        assert!(status.unwrap().success(), "trusted: {trusted}");
+    }
+}
+
+#[test]
+fn a_local_cluster_fails_over_and_keeps_its_data() {
+    cluster_script("dev-restart.mjs");
+}
+
 #[test]
 fn the_client_against_made_up_answers() {
     script("alone.mjs");
