@@ -275,6 +275,12 @@ impl Dev {
         let tell = |build: &BuildInfo| say.building(&self.app, build);
         let ended = deploy::built(&self.client, &self.admin, &deployed.hash, tell).await;
         ended.map_err(Refusal::Call)?.map_err(Refusal::Build)?;
+        // Named partitions switch after `_`. Repeating the request waits for them.
+        while let Err(error) = self.client.deploy(&self.admin, call).await {
+            if deploy::begun(&error).is_none() {
+                return Err(Refusal::Call(error));
+            }
+        }
         Ok(deployed)
     }
 

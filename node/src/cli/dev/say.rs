@@ -8,6 +8,7 @@ use std::{
 use flower_api::{
     admin::{AdminError, Deployed},
     manifest::{FieldType, FunctionKind, Manifest},
+    partitions,
     report::BuildInfo,
 };
 use serde_json::{Value, json};
@@ -110,6 +111,9 @@ impl Say {
             text += &format!("\n{hint}");
         }
         text += match before {
+            _ if why.code() == Some(partitions::code::REJECTED) => {
+                "\nThe other partitions run the new version. Save the file to retry."
+            }
             true => "\nThe previous version is still active. Save the file to retry.",
             false => "\nNo application is deployed yet. Save the file to retry.",
         };
