@@ -125,6 +125,8 @@ pub fn check_rows(all: &[Check]) -> Vec<Vec<String>> {
     }
     if all.iter().all(|check| check.required) {
         rows.iter_mut().for_each(|row| row.truncate(3));
+    } else if all.iter().all(|check| !check.required) {
+        rows.iter_mut().for_each(|row| drop(row.drain(1..3)));
     }
     rows
 }

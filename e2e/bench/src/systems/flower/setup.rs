@@ -57,16 +57,13 @@ impl<'a> Setup<'a> {
         if count == 1 {
             return Ok(groups);
         }
-        for group in 1..count {
-            groups.push(
-                Self {
-                    group,
-                    ..self.clone()
-                }
-                .form()
-                .await?,
-            );
-        }
+        let others: Vec<_> = (1..count)
+            .map(|group| Self {
+                group,
+                ..self.clone()
+            })
+            .collect();
+        groups.extend(futures::future::try_join_all(others.iter().map(Self::form)).await?);
         let addresses: Vec<_> = groups.iter().enumerate().map(addresses).collect();
         let register = async || {
             let port = groups[0].admin_ports[leader(&groups[0]).await?];
