@@ -203,7 +203,7 @@ fn restores_to_just_before_a_bad_mutation_without_touching_the_source() {
 }
 
 #[test]
-fn damage_and_bad_requests_give_a_reason_and_no_database() {
+fn a_damaged_archive_fails_drills_and_restores() {
     let fixture = Fixture::new();
     let mut source = fixture
         .group(&["a"], &["--backup-drill-schedule", "* * * * * *"])
@@ -253,6 +253,13 @@ fn damage_and_bad_requests_give_a_reason_and_no_database() {
         fixture.restore_fails(&[], missing);
         fs::write(&object, intact).unwrap();
     }
+}
+
+#[test]
+fn bad_targets_and_credentials_give_a_reason_and_no_database() {
+    let fixture = Fixture::new();
+    let mut source = fixture.group(&["a"], &[]).remove(0);
+    source.stop();
     for (args, reason) in [
         (
             ["--time", "2001-01-01T00:00:00Z"],
