@@ -20,7 +20,7 @@ use crate::{
     s3::{S3, SECRET, URL},
 };
 
-const APP: &str = include_str!("app.js");
+pub const APP: &str = include_str!("app.js");
 
 struct Fixture {
     s3: S3,
@@ -108,7 +108,7 @@ fn status(node: &Node, what: &str, fits: impl Fn(&BackupStatus) -> bool) -> Back
         .unwrap()
 }
 
-fn archived(node: &Node) -> Report {
+pub fn archived(node: &Node) -> Report {
     node.report("everything is archived", |report| {
         let status = report.backup.as_ref().unwrap();
         status.unarchived_ms == Some(0) && status.error.is_none()
@@ -132,13 +132,13 @@ fn fill(node: &Node, mib: u64) {
     }
 }
 
-fn time(ms: u64) -> String {
+pub fn time(ms: u64) -> String {
     jiff::Timestamp::from_millisecond(ms as i64)
         .unwrap()
         .to_string()
 }
 
-fn finished(poll: impl Fn() -> Job) -> Job {
+pub fn finished(poll: impl Fn() -> Job) -> Job {
     eventually("the job ends", || {
         Some(poll()).filter(|job| job.phase != Phase::Running)
     })

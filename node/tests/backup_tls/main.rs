@@ -3,6 +3,7 @@
 mod backup;
 #[path = "../common/mod.rs"]
 mod common;
+mod groups;
 mod s3;
 mod tls;
 
@@ -10,16 +11,21 @@ use common::{Node, PATIENCE, group::wait};
 use flower_node::client::{Answer, Api};
 use serde_json::Value;
 
-/// Sends one request, without retrying.
+/// Sends one request, without retrying. `path` starts with the partition.
 fn send(node: &Node, path: &str, args: &Value, key: Option<&str>) -> Answer {
     let api = Api::with_connector(&node.client(), None, node.connector()).unwrap();
     let headers = Vec::from_iter(key.map(|key| ("idempotency-key", key.to_owned())));
-    let (path, body) = (format!("/v1/p/_/{path}"), args.to_string().into());
+    let (path, body) = (format!("/v1/p/{path}"), args.to_string().into());
     wait(api.send(http::Method::POST, &path, &headers, body, PATIENCE)).unwrap()
 }
 
-/// The response to a request that must succeed.
+/// Like [`call_in`], in the default partition.
 fn call(node: &Node, path: &str, args: &Value, key: Option<&str>) -> Value {
+    call_in(node, &format!("_/{path}"), args, key)
+}
+
+/// The response to a request that must succeed.
+fn call_in(node: &Node, path: &str, args: &Value, key: Option<&str>) -> Value {
     let answer = send(node, path, args, key);
     assert_eq!(answer.status, 200, "{answer:?}\n{}", node.log());
     serde_json::from_slice(&answer.body).unwrap()

@@ -23,32 +23,32 @@ use crate::{
     fails, send,
 };
 
-const HOST: &str = "127.0.0.1";
+pub const HOST: &str = "127.0.0.1";
 
 type Ca = CertifiedIssuer<'static, KeyPair>;
 type Identity = (rcgen::Certificate, KeyPair);
 
-fn ca(name: &str) -> Ca {
+pub fn ca(name: &str) -> Ca {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.distinguished_name.push(DnType::CommonName, name);
     Ca::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
-fn issue(ca: &Ca, host: &str, expiry_year: i32) -> Identity {
+pub fn issue(ca: &Ca, host: &str, expiry_year: i32) -> Identity {
     let mut params = CertificateParams::new([host.to_owned(), "db.test".to_owned()]).unwrap();
     params.not_after = rcgen::date_time_ymd(expiry_year, 1, 1);
     let key = KeyPair::generate().unwrap();
     (params.signed_by(&key, ca).unwrap(), key)
 }
 
-fn write(dir: &Path, name: &str, contents: &str) {
+pub fn write(dir: &Path, name: &str, contents: &str) {
     fs::create_dir_all(dir).unwrap();
     fs::write(dir.join("new"), contents).unwrap();
     fs::rename(dir.join("new"), dir.join(name)).unwrap();
 }
 
-fn install(dir: &Path, (certificate, key): &Identity) {
+pub fn install(dir: &Path, (certificate, key): &Identity) {
     write(dir, "tls.key", &key.serialize_pem());
     write(dir, "tls.crt", &certificate.pem());
 }
@@ -125,10 +125,10 @@ fn switching_on_and_rotating_the_ca_lose_no_call() {
     leader(&nodes, &[0, 1]);
     assert_eq!(call(&nodes[0], "q/count", &json!({}), None), calls);
     nodes[0].ca_file = None;
-    assert_eq!(send(&nodes[0], "q/count", &json!({}), None).status, 403);
+    assert_eq!(send(&nodes[0], "_/q/count", &json!({}), None).status, 403);
     write(tls, "mode", "require");
     eventually("plaintext clients are served again", || {
-        (send(&nodes[0], "q/count", &json!({}), None).status == 200).then_some(())
+        (send(&nodes[0], "_/q/count", &json!({}), None).status == 200).then_some(())
     });
 }
 

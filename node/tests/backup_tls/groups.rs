@@ -1,0 +1,188 @@
+//! Restores of clusters with several groups or a recovered quorum. All nodes require TLS.
+
+use flower_api::admin::{AdminApi, Recover};
+use serde_json::{Value, from_value, json};
+
+use crate::{
+    backup::{APP, archived, finished},
+    call, call_in,
+    common::{
+        self, Node, eventually,
+        group::{form, leader, leads, wait},
+    },
+    fails,
+    tls::{HOST, ca, install, issue, write},
+};
+
+struct Site(tempfile::TempDir);
+
+impl Site {
+    fn new() -> Self {
+        let site = Self(tempfile::tempdir().unwrap());
+        site.new_certificates("tls");
+        write(site.0.path(), "app.js", APP);
+        site
+    }
+
+    fn new_certificates(&self, name: &str) {
+        let (dir, ca) = (self.0.path().join(name), ca(name));
+        write(&dir, "ca.crt", &ca.pem());
+        install(&dir, &issue(&ca, HOST, 2999));
+    }
+
+    fn path(&self, name: &str) -> String {
+        self.0.path().join(name).display().to_string()
+    }
+
+    fn archive(&self) -> String {
+        format!("file://{}", self.path("archive"))
+    }
+
+    fn settings(&self, group: usize) -> [String; 5] {
+        [
+            format!("--group={group}"),
+            format!("--tls-dir={}", self.path("tls")),
+            format!("--backup-url={}", self.archive()),
+            "--backup-interval-ms=200".into(),
+            "--join-cluster=true".into(),
+        ]
+    }
+
+    fn start(&self, name: &str, group: usize) -> Node {
+        let settings = self.settings(group);
+        let mut node = Node::start(self.0.path(), name, &settings.each_ref().map(|s| &**s));
+        node.ca_file = Some(self.path("tls/ca.crt").into());
+        node
+    }
+
+    fn run(&self, node: &Node, command: &[&str]) {
+        let target = [
+            "--admin-url",
+            &node.admin().0,
+            "--ca-file",
+            &self.path("tls/ca.crt"),
+        ];
+        common::json(&[command, &target].concat());
+    }
+}
+
+fn bootstrap(node: &Node, cluster: &str) -> Value {
+    let me = node.report("it responds", |_| true).identity;
+    json!({
+        "fence": {}, "cluster": cluster, "group": me.group, "member": me.member,
+        "address": node.peer(), "size": 1,
+    })
+}
+
+fn register(nodes: &[Node; 2]) {
+    let groups = [0, 1].map(|group: usize| {
+        let at = |offset| format!("{HOST}:{}", nodes[group].base + offset);
+        json!({ "group": group, "nodes": [{ "client": at(0), "admin": at(2) }] })
+    });
+    let call = from_value(json!({ "fence": {}, "groups": groups })).unwrap();
+    wait(nodes[0].admin_client().set_groups(&nodes[0].admin(), &call)).unwrap();
+}
+
+#[test]
+fn partitions_of_all_groups_are_restored_beside_their_running_source() {
+    let (site, none) = (Site::new(), json!({}));
+    let source = [site.start("a", 0), site.start("b", 1)];
+    for node in &source {
+        let call = from_value(bootstrap(node, "old")).unwrap();
+        wait(node.admin_client().bootstrap(&node.admin(), &call)).unwrap();
+    }
+    register(&source);
+    site.run(&source[0], &["deploy", &site.path("app.js")]);
+    site.run(&source[0], &["partition", "create", "acme", "--group", "1"]);
+    call_in(&source[0], "acme/m/add", &none, None);
+    source.iter().for_each(|node| drop(archived(node)));
+    fails(
+        &[
+            "restore",
+            "--from",
+            &site.archive(),
+            "--data",
+            &site.path("z"),
+        ],
+        "has 2 groups",
+    );
+
+    let restored = [site.start("x", 0), site.start("y", 1)];
+    for node in &restored {
+        let error = |groups: u32, target: Value| {
+            let call = json!({
+                "bootstrap": bootstrap(node, "new"), "store": { "url": site.archive() },
+                "groups": groups, "target": target,
+            });
+            let call = from_value(call).unwrap();
+            finished(|| wait(node.admin_client().restore(&node.admin(), &call)).unwrap()).error
+        };
+        assert!(error(1, json!("latest")).unwrap().contains("has 2 groups"));
+        assert!(
+            error(2, json!({ "revision": 3 }))
+                .unwrap()
+                .contains("to a time")
+        );
+        assert_eq!(error(2, json!("latest")), None);
+        assert_eq!(leads(node).partitioning.unwrap().groups, []);
+    }
+    register(&restored);
+    call_in(&restored[0], "acme/m/add", &none, None);
+    assert_eq!(call_in(&restored[0], "acme/q/count", &none, None), 2);
+    assert_eq!(call_in(&source[0], "acme/q/count", &none, None), 1);
+}
+
+#[test]
+fn a_recovery_waits_for_untrusted_members_and_starts_a_timeline() {
+    let (site, none) = (Site::new(), json!({}));
+    let mut nodes = [site.start("a", 0), site.start("b", 0)];
+    form(&nodes, APP);
+    site.run(&nodes[0], &["partition", "create", "acme"]);
+    call_in(&nodes[0], "acme/m/add", &none, None);
+    let before = archived(&nodes[leader(&nodes, &[0, 1])]);
+    let [survivor, lost] = &mut nodes;
+    let (client, at) = (survivor.admin_client(), survivor.admin());
+    let survey = || wait(client.survey(&at)).unwrap();
+
+    lost.kill();
+    site.new_certificates("foreign");
+    lost.restart(&["--tls-dir", &site.path("foreign")]);
+    eventually(
+        "a member that fails the handshake counts as running",
+        || {
+            let other = survey().others.remove(0);
+            (other.answers && other.why?.contains("not signed by a trusted CA")).then_some(())
+        },
+    );
+    lost.kill();
+    eventually("the recovery is accepted", || {
+        let call = Recover {
+            member: survey().identity.member?,
+            accept_loss_after: survey().last_log?.index,
+        };
+        wait(client.recover(&at, &call)).ok()
+    });
+    survivor.ended();
+    survivor.restart(&site.settings(0).each_ref().map(|s| &**s));
+    leads(survivor);
+    call(survivor, "m/add", &none, None);
+    let after = archived(survivor);
+
+    let restore = |name, target: &[&str]| {
+        let command = [
+            "restore",
+            "--from",
+            &site.archive(),
+            "--data",
+            &site.path(name),
+        ];
+        common::json(&[&command, target].concat())["stateChecksum"].take()
+    };
+    let time = crate::backup::time(before.backup.unwrap().window.unwrap().latest_ms);
+    assert_eq!(restore("x", &["--time", &time]), before.state_checksum);
+    assert_eq!(restore("y", &[]), after.state_checksum);
+    let restored = site.start("y", 0);
+    leads(&restored);
+    assert_eq!(call_in(&restored, "acme/q/count", &none, None), 1);
+    site.run(&restored, &["partition", "create", "another"]);
+}
