@@ -16,7 +16,9 @@ use hyper_util::{
     rt::TokioExecutor,
 };
 
-use crate::context::Connect;
+use crate::context::{Connect, Trust};
+
+mod https;
 
 /// Reads answer at once or the node is in trouble.
 const READ: Duration = Duration::from_secs(2);
@@ -51,6 +53,14 @@ impl Connect for HttpConnect {
         Arc::new(HttpAdmin {
             client: self.client.clone(),
             tokens: tokens.to_vec(),
+            trust: None,
+        })
+    }
+    fn connect_tls(&self, tokens: &[String], trust: Trust) -> Arc<dyn AdminApi> {
+        Arc::new(HttpAdmin {
+            client: self.client.clone(),
+            tokens: tokens.to_vec(),
+            trust: Some(trust),
         })
     }
 }
@@ -58,6 +68,7 @@ impl Connect for HttpConnect {
 struct HttpAdmin {
     client: Client<HttpConnector, Full<Bytes>>,
     tokens: Vec<String>,
+    trust: Option<Trust>,
 }
 
 #[async_trait]
@@ -126,11 +137,11 @@ impl HttpAdmin {
             .header(header::CONTENT_TYPE, "application/json")
             .body(Full::new(body.unwrap_or_default()))
             .map_err(|error| unreachable(error.to_string()))?;
-        let response = self
-            .client
-            .request(request)
-            .await
-            .map_err(|error| unreachable(root_cause(&error)))?;
+        let response = match self.trust.as_ref().filter(|_| at.0.starts_with("https:")) {
+            Some(trust) => https::send(trust, request).await,
+            None => self.client.request(request).await.map_err(Into::into),
+        };
+        let response = response.map_err(|error| unreachable(error.root_cause().to_string()))?;
         let status = response.status();
         let body = Limited::new(response.into_body(), ANSWER_BYTES)
             .collect()
@@ -138,13 +149,4 @@ impl HttpAdmin {
             .map_err(|error| unreachable(error.to_string()))?;
         Ok((status, body.to_bytes()))
     }
-}
-
-/// The innermost cause: "connection refused" says more than "client error (Connect)".
-fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut cause = error;
-    while let Some(next) = cause.source() {
-        cause = next;
-    }
-    cause.to_string()
 }

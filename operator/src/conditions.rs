@@ -27,6 +27,10 @@ pub enum Type {
     StaleSpec,
     /// The bundle of `spec.app` runs.
     AppDeployed,
+    /// Every group has a snapshot in the store and is archiving its log.
+    Archiving,
+    /// The latest restore drill of every group succeeded.
+    BackupVerified,
 }
 
 impl Type {
@@ -42,6 +46,8 @@ impl Type {
             Self::StorageAtRisk => "StorageAtRisk",
             Self::StaleSpec => "StaleSpec",
             Self::AppDeployed => "AppDeployed",
+            Self::Archiving => "Archiving",
+            Self::BackupVerified => "BackupVerified",
         }
     }
 }
@@ -184,6 +190,25 @@ reasons! {
     UpgradeRequired,
     GroupsRegistered,
     PartitionsFailed,
+    // Hibernation
+    Hibernating,
+    Hibernated,
+    // TLS
+    TlsInvalid,
+    TlsSecretInvalid,
+    ConfiguringTls,
+    TlsUpdated,
+    // Backups
+    BackupInvalid,
+    Archived,
+    WaitingForSnapshot,
+    ArchivingFailed,
+    DrillPassed,
+    WaitingForDrill,
+    DrillFailed,
+    Restoring,
+    RestoreFailed,
+    Restored,
 }
 
 impl Reason {
@@ -211,6 +236,8 @@ impl Reason {
                 | Self::AuthSecretImmutable
                 | Self::ApplyRefused
                 | Self::GroupsInvalid
+                | Self::TlsInvalid
+                | Self::BackupInvalid
         )
     }
     /// A reason to wait that belongs to the normal course of things.
@@ -232,6 +259,10 @@ impl Reason {
                 | Self::ChangingVolumes
                 | Self::CompactionDue
                 | Self::WaitingForGroups
+                | Self::Hibernating
+                | Self::Hibernated
+                | Self::ConfiguringTls
+                | Self::Restoring
         )
     }
 }

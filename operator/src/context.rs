@@ -18,6 +18,19 @@ use crate::{backoff::Backoff, events::Events, metrics::Metrics};
 pub trait Connect: Send + Sync {
     /// The client.
     fn connect(&self, tokens: &[String]) -> Arc<dyn AdminApi>;
+    /// A client that can also reach `https` endpoints.
+    fn connect_tls(&self, tokens: &[String], _trust: Trust) -> Arc<dyn AdminApi> {
+        self.connect(tokens)
+    }
+}
+
+/// How to verify the pods of a cluster, which are dialed by IP address.
+#[derive(Debug, Clone)]
+pub struct Trust {
+    /// CA certificates in PEM format.
+    pub ca_bundle: String,
+    /// The name that their certificate must have.
+    pub server_name: String,
 }
 
 /// Settings of the process that passes look at.
@@ -27,6 +40,8 @@ pub struct Settings {
     pub default_image: String,
     /// Default labels of every PodMonitor.
     pub pod_monitor_labels: Vec<(String, String)>,
+    /// The operator's own namespace, which NetworkPolicies admit.
+    pub namespace: String,
     /// Time for one report.
     pub report_timeout: Duration,
     /// Time for one pass: a request that is never answered must not be the last of its cluster.
@@ -42,6 +57,7 @@ impl Default for Settings {
         Self {
             default_image: format!("flowerdb.dev/flower:{}", env!("CARGO_PKG_VERSION")),
             pod_monitor_labels: Vec::new(),
+            namespace: "default".to_owned(),
             report_timeout: Duration::from_secs(2),
             pass_limit: Duration::from_secs(180),
             resync: Duration::from_secs(20),

@@ -32,6 +32,7 @@ use crate::{context::Ctx, crd::FlowerCluster, error::Error, labels, runtime::web
 pub mod act;
 mod admission;
 pub mod apply;
+pub mod backups;
 pub mod build;
 mod classes;
 mod converge;
@@ -45,7 +46,9 @@ pub mod pass;
 pub mod plan;
 mod quota;
 mod report;
+mod restore;
 pub mod status;
+mod tls;
 pub mod validate;
 
 // Module paths of the first release.
@@ -80,6 +83,7 @@ pub async fn run(
         watcher::Config::default(),
     );
     let store = controller.store();
+    let backups = backups::run(Arc::clone(&ctx), scoped(&client, scope), stop.clone());
     let loops = controller
         .owns(scoped::<StatefulSet>(&client, scope), children())
         .owns(scoped::<Service>(&client, scope), children())
@@ -108,12 +112,11 @@ pub async fn run(
         )
         .graceful_shutdown_on(async move { stop.cancelled().await })
         .run(reconcile, error_policy, Arc::clone(&ctx));
-    loops
-        .for_each(|result| {
-            note(&ctx, &health, result);
-            futures::future::ready(())
-        })
-        .await;
+    let clusters = loops.for_each(|result| {
+        note(&ctx, &health, result);
+        futures::future::ready(())
+    });
+    tokio::join!(clusters, backups);
 }
 
 fn scoped<K>(client: &Client, namespace: Option<&str>) -> Api<K>

@@ -8,9 +8,11 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub mod backup;
 pub mod capacity;
 pub mod generate;
 pub mod pod;
+pub mod security;
 pub mod settings;
 pub mod status;
 
@@ -74,6 +76,8 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
         .message("metadata.name must be a DNS label that begins with a letter: Services are named after it")
 )]
 #[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!has(self.restore) || has(oldSelf.restore)")
+    .message("restore cannot be added to an existing cluster; create a new FlowerCluster"))]
 pub struct FlowerClusterSpec {
     /// Number of Raft groups, from 1 to 64. It can only grow, which restarts no pod.
     #[serde(default = "defaults::groups")]
@@ -166,6 +170,26 @@ pub struct FlowerClusterSpec {
     /// applies.
     #[serde(default)]
     pub paused: bool,
+
+    /// Stops all pods and keeps their volumes.
+    #[serde(default)]
+    pub hibernated: bool,
+
+    /// Encrypts the client, admin and peer ports. Disabled when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<security::Tls>,
+
+    /// Creates a NetworkPolicy that restricts connections to the pods. Disabled when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub network_policy: Option<security::NetworkPolicy>,
+
+    /// Scheduled snapshots and continuous log archiving. Changing it restarts the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<backup::Backup>,
+
+    /// Creates the cluster from a backup. It never affects a group that already has data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore: Option<backup::Restore>,
 }
 
 /// When an image is pulled.

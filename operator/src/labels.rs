@@ -35,6 +35,10 @@ pub const CATCH_UP_AT: &str = "flowerdb.dev/last-snapshot-request";
 pub const COMPACT: &str = "flowerdb.dev/compact";
 /// Pod annotation, with the value `true`, that exempts a leader from leader spreading.
 pub const KEEP_LEADER: &str = "flowerdb.dev/keep-leader";
+/// Annotation of a FlowerCluster. Each new value starts a rotation of the generated CA.
+pub const ROTATE_CA: &str = "flowerdb.dev/rotate-ca";
+/// Hash of the TLS files that a pod should load. Changing it makes the kubelet refresh them at once.
+pub const TLS_HASH: &str = "flowerdb.dev/tls-hash";
 /// On a claim: the FlowerCluster's uid, then the edits of `spec.storage` that are still to apply.
 pub const STORAGE_CHANGE: &str = "flowerdb.dev/storage-change";
 /// Annotation that requests a fork of copied volumes. Its value is `NAMESPACE/NAME`.

@@ -15,6 +15,7 @@ pub mod failpoint;
 pub mod labels;
 pub mod metrics;
 pub mod names;
+pub mod pki;
 pub mod runtime;
 
 // Module paths of the first release.

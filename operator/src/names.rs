@@ -56,6 +56,14 @@ impl ClusterName {
     pub fn auth_secret(&self) -> String {
         format!("{}-auth", self.0)
     }
+    /// `NAME-pki`: the Secret with the TLS files that the pods mount.
+    pub fn pki_secret(&self) -> String {
+        format!("{}-pki", self.0)
+    }
+    /// `NAME.NAMESPACE.svc`: the name that every pod's certificate must have.
+    pub fn server_name(&self, namespace: &str) -> String {
+        format!("{}.{namespace}.svc", self.0)
+    }
     /// `NAME-gK`: StatefulSet, disruption budget and client Service of a group.
     pub fn group(&self, group: GroupId) -> String {
         format!("{}-g{group}", self.0)

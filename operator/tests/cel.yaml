@@ -55,3 +55,10 @@
 - { case: more groups, old: {}, spec: { groups: 8 }, accepted: true }
 - { case: fewer groups, old: { groups: 3 }, spec: { groups: 2 }, accepted: false }
 - { case: groups removed from the spec, old: { groups: 2 }, spec: {}, accepted: false }
+- { case: generated TLS, spec: { tls: {} }, accepted: true }
+- { case: a TLS Secret with a slash, spec: { tls: { secretName: a/b } }, accepted: false }
+- case: a restore to a time and a revision
+  spec: { restore: { store: { url: "s3://b", secretName: s }, time: "2026-03-01T12:00:00Z", revision: 5 } }
+  accepted: false
+- { case: a restore added later, old: {}, spec: { restore: { store: { url: "s3://b", secretName: s } } }, accepted: false }
+- { case: a restore removed, old: { restore: { store: { url: "s3://b", secretName: s } } }, spec: {}, accepted: true }

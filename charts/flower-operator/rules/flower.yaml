@@ -145,3 +145,33 @@ groups:
           summary: Partitions of {{ $labels.namespace }}/{{ $labels.flower_cluster }} rejected the application
           description: They keep serving their previous version.
           runbook_url: RUNBOOKS/FlowerPartitionsFailed.md
+      - alert: FlowerBackupFailing
+        expr: max by (namespace, flower_cluster, flower_group) (flower_backup_failing == 1 or flower_backup_unarchived_seconds > 300)
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are failing
+          description: Recent writes may not be recoverable from the backup store.
+          runbook_url: RUNBOOKS/FlowerBackupFailing.md
+      - alert: FlowerBackupUnverified
+        expr: max by (namespace, flower_cluster, flower_group) (flower_backup_drill_failed) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: A restore drill of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed
+          description: The backup may not be restorable.
+          runbook_url: RUNBOOKS/FlowerBackupUnverified.md
+      - alert: FlowerCertificateExpiring
+        expr: |
+          min by (namespace, flower_cluster) (flower_tls_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+          or
+          min by (namespace, flower_cluster) (flower_tls_ca_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: A TLS certificate of {{ $labels.namespace }}/{{ $labels.flower_cluster }} expires soon
+          description: After it expires, peers, clients and the operator cannot connect.
+          runbook_url: RUNBOOKS/FlowerCertificateExpiring.md

@@ -61,9 +61,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [flowerdb.dev]
   resources: [flowerclusters]
   verbs: [get, list, watch, patch]
-# Write their status.
+# Take on-demand backups.
 - apiGroups: [flowerdb.dev]
-  resources: [flowerclusters/status]
+  resources: [flowerbackups]
+  verbs: [list, watch]
+# Write the status of both kinds.
+- apiGroups: [flowerdb.dev]
+  resources: [flowerclusters/status, flowerbackups/status]
   verbs: [update]
 # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
 # it, without its pods, when the claim template changes.
@@ -99,10 +103,14 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [""]
   resources: [configmaps]
   verbs: [get, list, watch]
-# Read or generate the token Secret, and set the labels and owner of a generated one.
+# Read or generate the token and TLS Secrets, and keep the generated ones current.
 - apiGroups: [""]
   resources: [secrets]
   verbs: [get, create, patch]
+# Manage the optional NetworkPolicy.
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [get, create, patch, delete]
 # Publish events.
 - apiGroups: [events.k8s.io]
   resources: [events]

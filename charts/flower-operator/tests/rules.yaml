@@ -285,3 +285,54 @@ tests:
               summary: Partitions of shop/orders rejected the application
               description: They keep serving their previous version.
               runbook_url: RUNBOOKS/FlowerPartitionsFailed.md
+  - name: BackupFailing
+    interval: 1m
+    input_series:
+      - series: flower_backup_failing{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 0x20
+      - series: flower_backup_failing{namespace="shop", flower_cluster="orders", flower_group="1"}
+        values: 0x5 1x15
+    alert_rule_test:
+      - { eval_time: 6m, alertname: FlowerBackupFailing, exp_alerts: [] }
+      - eval_time: 10m
+        alertname: FlowerBackupFailing
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders, flower_group: "1" }
+            exp_annotations:
+              summary: Backups of shop/orders are failing
+              description: Recent writes may not be recoverable from the backup store.
+              runbook_url: RUNBOOKS/FlowerBackupFailing.md
+  - name: BackupUnverified
+    interval: 1m
+    input_series:
+      - series: flower_backup_drill_failed{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 0x20
+      - series: flower_backup_drill_failed{namespace="shop", flower_cluster="orders", flower_group="1"}
+        values: 0x5 1x15
+    alert_rule_test:
+      - { eval_time: 6m, alertname: FlowerBackupUnverified, exp_alerts: [] }
+      - eval_time: 15m
+        alertname: FlowerBackupUnverified
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders, flower_group: "1" }
+            exp_annotations:
+              summary: A restore drill of shop/orders failed
+              description: The backup may not be restorable.
+              runbook_url: RUNBOOKS/FlowerBackupUnverified.md
+  - name: CertificateExpiring
+    interval: 1m
+    input_series:
+      - series: flower_tls_certificate_expiry_timestamp_seconds{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 606000x60
+      - series: flower_tls_ca_expiry_timestamp_seconds{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 99999999x60
+    alert_rule_test:
+      - { eval_time: 20m, alertname: FlowerCertificateExpiring, exp_alerts: [] }
+      - eval_time: 40m
+        alertname: FlowerCertificateExpiring
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: A TLS certificate of shop/orders expires soon
+              description: After it expires, peers, clients and the operator cannot connect.
+              runbook_url: RUNBOOKS/FlowerCertificateExpiring.md

@@ -107,6 +107,80 @@ spec:
                     - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
+              backup:
+                description: Scheduled snapshots and continuous log archiving. Changing it restarts the pods.
+                nullable: true
+                properties:
+                  archiveInterval:
+                    default: 2s
+                    description: Time between log uploads, from 1s to 1m.
+                    maxLength: 16
+                    pattern: ^([0-9]+[hms])+$
+                    type: string
+                  drillSchedule:
+                    description: Cron schedule of restore drills, in UTC. Disabled when absent.
+                    maxLength: 128
+                    nullable: true
+                    type: string
+                  retention:
+                    default: 168h
+                    description: How far back a restore can go, from 1m to 87600h.
+                    maxLength: 16
+                    pattern: ^([0-9]+[hms])+$
+                    type: string
+                  schedule:
+                    default: 0 2 * * *
+                    description: Cron schedule of snapshots, in UTC.
+                    maxLength: 128
+                    type: string
+                  store:
+                    description: Where backups are written. Several clusters may share a location.
+                    properties:
+                      claimName:
+                        description: For a `file://` URL, a claim that all pods can mount.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                      endpoint:
+                        description: URL that replaces the provider's public endpoint.
+                        maxLength: 1024
+                        nullable: true
+                        type: string
+                      region:
+                        description: S3 region; us-east-1 when absent.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                      secretName:
+                        description: A Secret with the credentials for the store.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                      url:
+                        description: |-
+                          `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///PATH`
+                          within `claimName`.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      workloadIdentity:
+                        default: false
+                        description: Allows credentials from the pod's environment and the cloud's metadata service.
+                        type: boolean
+                    required:
+                    - url
+                    type: object
+                required:
+                - store
+                type: object
               cache:
                 default:
                   mode: Auto
@@ -177,6 +251,10 @@ spec:
                 x-kubernetes-validations:
                 - message: groups cannot be lowered, because each group holds the only copy of its partitions
                   rule: self >= oldSelf
+              hibernated:
+                default: false
+                description: Stops all pods and keeps their volumes.
+                type: boolean
               image:
                 description: |-
                   Container image of the database. Defaults to `status.image`, or to the operator's default
@@ -225,6 +303,142 @@ spec:
                     default: true
                     description: Creates a PodMonitor if its CRD is installed.
                     type: boolean
+                type: object
+              networkPolicy:
+                description: Creates a NetworkPolicy that restricts connections to the pods. Disabled when absent.
+                nullable: true
+                properties:
+                  admins:
+                    description: NetworkPolicy peers that may use the admin port, such as Prometheus.
+                    items:
+                      type: object
+                      properties:
+                        ipBlock:
+                          type: object
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              type: array
+                              items:
+                                type: string
+                          required:
+                          - cidr
+                        namespaceSelector:
+                          type: object
+                          properties:
+                            matchExpressions:
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    type: array
+                                    items:
+                                      type: string
+                                required:
+                                - key
+                                - operator
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                        podSelector:
+                          type: object
+                          properties:
+                            matchExpressions:
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    type: array
+                                    items:
+                                      type: string
+                                required:
+                                - key
+                                - operator
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                    maxItems: 64
+                    type: array
+                  clients:
+                    description: |-
+                      NetworkPolicy peers that may use the client port. If absent, all pods in the namespace; if
+                      empty, nobody.
+                    items:
+                      type: object
+                      properties:
+                        ipBlock:
+                          type: object
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              type: array
+                              items:
+                                type: string
+                          required:
+                          - cidr
+                        namespaceSelector:
+                          type: object
+                          properties:
+                            matchExpressions:
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    type: array
+                                    items:
+                                      type: string
+                                required:
+                                - key
+                                - operator
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                        podSelector:
+                          type: object
+                          properties:
+                            matchExpressions:
+                              type: array
+                              items:
+                                type: object
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    type: array
+                                    items:
+                                      type: string
+                                required:
+                                - key
+                                - operator
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                    maxItems: 64
+                    nullable: true
+                    type: array
                 type: object
               paused:
                 default: false
@@ -876,6 +1090,78 @@ spec:
                     description: Resource requests, as in a Pod.
                     type: object
                 type: object
+              restore:
+                description: Creates the cluster from a backup. It never affects a group that already has data.
+                nullable: true
+                properties:
+                  clusterId:
+                    description: '`status.clusterId` of the source. Required if the location holds several clusters.'
+                    maxLength: 64
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  revision:
+                    description: Restores the last state at or before this revision. Requires a single group.
+                    format: int64
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  store:
+                    description: Where the backup is. It is only read.
+                    properties:
+                      claimName:
+                        description: For a `file://` URL, a claim that all pods can mount.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                      endpoint:
+                        description: URL that replaces the provider's public endpoint.
+                        maxLength: 1024
+                        nullable: true
+                        type: string
+                      region:
+                        description: S3 region; us-east-1 when absent.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                      secretName:
+                        description: A Secret with the credentials for the store.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                      url:
+                        description: |-
+                          `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///PATH`
+                          within `claimName`.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      workloadIdentity:
+                        default: false
+                        description: Allows credentials from the pod's environment and the cloud's metadata service.
+                        type: boolean
+                    required:
+                    - url
+                    type: object
+                  time:
+                    description: Restores the last state at or before this RFC 3339 time, instead of the latest.
+                    maxLength: 64
+                    nullable: true
+                    type: string
+                required:
+                - store
+                type: object
+                x-kubernetes-validations:
+                - message: set at most one of restore.time and restore.revision
+                  rule: '!(has(self.time) && has(self.revision))'
               service:
                 default:
                   type: ClusterIP
@@ -1014,6 +1300,44 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              tls:
+                description: Encrypts the client, admin and peer ports. Disabled when absent.
+                nullable: true
+                properties:
+                  allowPlaintextClients:
+                    default: false
+                    description: Also accepts plaintext on the client port, while clients migrate.
+                    type: boolean
+                  caOverlap:
+                    default: 720h
+                    description: Time that clients get to trust a new generated CA before it is used, up to 8760h.
+                    maxLength: 16
+                    pattern: ^([0-9]+[hms])+$
+                    type: string
+                  duration:
+                    default: 2160h
+                    description: Lifetime of the generated certificate, from 1h to 8760h. It is renewed after two thirds.
+                    maxLength: 16
+                    pattern: ^([0-9]+[hms])+$
+                    type: string
+                  extraNames:
+                    description: Additional DNS names or IP addresses for the generated certificate.
+                    items:
+                      type: string
+                    maxItems: 32
+                    type: array
+                  secretName:
+                    description: |-
+                      A Secret with `tls.crt`, `tls.key` and `ca.crt`, such as cert-manager writes. If absent,
+                      the operator creates and rotates a CA.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                      rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                type: object
               volumeClaims:
                 default:
                   whenDeleted: Retain
@@ -1030,6 +1354,9 @@ spec:
                     type: string
                 type: object
             type: object
+            x-kubernetes-validations:
+            - message: restore cannot be added to an existing cluster; create a new FlowerCluster
+              rule: '!has(self.restore) || has(oldSelf.restore)'
           status:
             description: Observed state of the cluster.
             nullable: true
@@ -1047,6 +1374,20 @@ spec:
                     nullable: true
                     type: string
                 type: object
+              backup:
+                description: The times to which all groups can be restored.
+                nullable: true
+                properties:
+                  recoverableFrom:
+                    description: Earliest time.
+                    type: string
+                  recoverableTo:
+                    description: Latest time, updated about once a minute.
+                    type: string
+                required:
+                - recoverableFrom
+                - recoverableTo
+                type: object
               clusterId:
                 description: Unique ID of the database, generated at bootstrap or fork and stored on every volume.
                 nullable: true
@@ -1054,7 +1395,7 @@ spec:
               conditions:
                 description: |-
                   Ready, Accepted, Available, Progressing, Degraded, QuorumAtRisk, StorageAtRisk,
-                  StaleSpec, AppDeployed.
+                  StaleSpec, AppDeployed, Archiving, BackupVerified.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1145,6 +1486,35 @@ spec:
                 items:
                   description: A Raft group.
                   properties:
+                    backup:
+                      description: The state of this group's backups.
+                      nullable: true
+                      properties:
+                        drillError:
+                          description: Why that drill failed.
+                          nullable: true
+                          type: string
+                        error:
+                          description: Why archiving is failing.
+                          nullable: true
+                          type: string
+                        lastDrillAt:
+                          description: Time of the latest restore drill.
+                          nullable: true
+                          type: string
+                        lastSnapshotAt:
+                          description: Time of the newest snapshot.
+                          nullable: true
+                          type: string
+                        recoverableFrom:
+                          description: Earliest time that can be restored.
+                          nullable: true
+                          type: string
+                        recoverableTo:
+                          description: Latest time that can be restored, updated about once a minute.
+                          nullable: true
+                          type: string
+                      type: object
                     bootstrapped:
                       default: false
                       description: Whether the group has existed. If so, it is never bootstrapped again.
@@ -1365,6 +1735,12 @@ spec:
                 type: integer
                 minimum: -2147483648
                 maximum: 2147483647
+              restoredGroups:
+                description: Number of groups that come from `spec.restore`. Groups added later start empty.
+                format: int32
+                type: integer
+                minimum: -2147483648
+                maximum: 2147483647
               selector:
                 description: Selector of the pods, for the scale subresource.
                 nullable: true
@@ -1395,6 +1771,34 @@ spec:
                 description: Capacity of the smallest bound volume claim.
                 nullable: true
                 type: string
+              tls:
+                description: The TLS stage, CA bundle and certificate expiry.
+                nullable: true
+                properties:
+                  caBundle:
+                    description: The CA certificates that clients should trust, in PEM format.
+                    type: string
+                  expiresAt:
+                    description: Expiry of the certificate, in RFC 3339 format.
+                    nullable: true
+                    type: string
+                  mode:
+                    description: The stage that all pods have reached.
+                    enum:
+                    - Off
+                    - Accept
+                    - Dial
+                    - Require
+                    - RequireAll
+                    type: string
+                  serverName:
+                    description: A name that is valid for every pod.
+                    type: string
+                required:
+                - caBundle
+                - mode
+                - serverName
+                type: object
             type: object
         required:
         - spec
@@ -1412,4 +1816,121 @@ spec:
         labelSelectorPath: .status.selector
         specReplicasPath: .spec.replicas
         statusReplicasPath: .status.replicas
+      status: {}
+---
+# Source: flower-crds/templates/flowerclusters.yaml
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: flowerbackups.flowerdb.dev
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: flowerdb.dev
+  names:
+    kind: FlowerBackup
+    plural: flowerbackups
+    singular: flowerbackup
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: An on-demand snapshot of a FlowerCluster, written to the store in its spec.backup.
+        properties:
+          spec:
+            description: A request for a snapshot of every group.
+            properties:
+              clusterName:
+                description: A FlowerCluster in the same namespace.
+                maxLength: 40
+                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+                x-kubernetes-validations:
+                - message: clusterName cannot change; create another FlowerBackup
+                  rule: self == oldSelf
+            required:
+            - clusterName
+            type: object
+          status:
+            description: Progress and result of a FlowerBackup.
+            nullable: true
+            properties:
+              clusterId:
+                description: The value for `spec.restore.clusterId`.
+                nullable: true
+                type: string
+              completedAt:
+                description: When the backup completed or failed.
+                nullable: true
+                type: string
+              groups:
+                description: The finished snapshots.
+                items:
+                  description: One group's snapshot.
+                  properties:
+                    bytes:
+                      description: Compressed size.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    group:
+                      description: Group number.
+                      format: int32
+                      minimum: 0.0
+                      type: integer
+                      maximum: 2147483647
+                    revision:
+                      description: Its revision.
+                      format: int64
+                      minimum: 0.0
+                      type: integer
+                    time:
+                      description: When its state was current.
+                      type: string
+                  required:
+                  - bytes
+                  - group
+                  - revision
+                  - time
+                  type: object
+                type: array
+              message:
+                description: Progress, or the reason for waiting or failing.
+                nullable: true
+                type: string
+              phase:
+                default: Pending
+                description: Pending, Running, Completed or Failed.
+                enum:
+                - Pending
+                - Running
+                - Completed
+                - Failed
+                type: string
+              startedAt:
+                description: When the first upload started.
+                nullable: true
+                type: string
+            type: object
+        required:
+        - spec
+        title: FlowerBackup
+        type: object
+    served: true
+    storage: true
+    subresources:
       status: {}

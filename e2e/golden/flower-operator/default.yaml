@@ -4140,7 +4140,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups]
     verbs: [get, list, watch]
 ---
 # Source: flower-operator/templates/aggregated-roles.yaml
@@ -4158,10 +4158,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups]
     verbs: [get, list, watch]
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: flower-operator/templates/aggregated-roles.yaml
@@ -4179,10 +4179,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups]
     verbs: [get, list, watch]
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: flower-operator/templates/rbac.yaml
@@ -4202,9 +4202,13 @@ rules:
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters]
     verbs: [get, list, watch, patch]
-  # Write their status.
+  # Take on-demand backups.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters/status]
+    resources: [flowerbackups]
+    verbs: [list, watch]
+  # Write the status of both kinds.
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters/status, flowerbackups/status]
     verbs: [update]
   # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
   # it, without its pods, when the claim template changes.
@@ -4240,10 +4244,14 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch]
-  # Read or generate the token Secret, and set the labels and owner of a generated one.
+  # Read or generate the token and TLS Secrets, and keep the generated ones current.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]
+  # Manage the optional NetworkPolicy.
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, create, patch, delete]
   # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -4665,6 +4673,36 @@ spec:
             summary: Partitions of {{ $labels.namespace }}/{{ $labels.flower_cluster }} rejected the application
             description: They keep serving their previous version.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerPartitionsFailed.md
+        - alert: FlowerBackupFailing
+          expr: max by (namespace, flower_cluster, flower_group) (flower_backup_failing == 1 or flower_backup_unarchived_seconds > 300)
+          for: 2m
+          labels:
+            severity: critical
+          annotations:
+            summary: Backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} are failing
+            description: Recent writes may not be recoverable from the backup store.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupFailing.md
+        - alert: FlowerBackupUnverified
+          expr: max by (namespace, flower_cluster, flower_group) (flower_backup_drill_failed) == 1
+          for: 5m
+          labels:
+            severity: critical
+          annotations:
+            summary: A restore drill of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed
+            description: The backup may not be restorable.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupUnverified.md
+        - alert: FlowerCertificateExpiring
+          expr: |
+            min by (namespace, flower_cluster) (flower_tls_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
+            or
+            min by (namespace, flower_cluster) (flower_tls_ca_expiry_timestamp_seconds) - time() < 30 * 86400
+          for: 10m
+          labels:
+            severity: critical
+          annotations:
+            summary: A TLS certificate of {{ $labels.namespace }}/{{ $labels.flower_cluster }} expires soon
+            description: After it expires, peers, clients and the operator cannot connect.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerCertificateExpiring.md
 ---
 # Source: flower-operator/templates/tests/cluster.yaml
 # `helm test` brings up a cluster of one replica with a small application, calls it through its

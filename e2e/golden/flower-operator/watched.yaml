@@ -52,9 +52,13 @@ rules:
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters]
     verbs: [get, list, watch, patch]
-  # Write their status.
+  # Take on-demand backups.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters/status]
+    resources: [flowerbackups]
+    verbs: [list, watch]
+  # Write the status of both kinds.
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters/status, flowerbackups/status]
     verbs: [update]
   # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
   # it, without its pods, when the claim template changes.
@@ -90,10 +94,14 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch]
-  # Read or generate the token Secret, and set the labels and owner of a generated one.
+  # Read or generate the token and TLS Secrets, and keep the generated ones current.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]
+  # Manage the optional NetworkPolicy.
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, create, patch, delete]
   # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -121,9 +129,13 @@ rules:
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters]
     verbs: [get, list, watch, patch]
-  # Write their status.
+  # Take on-demand backups.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters/status]
+    resources: [flowerbackups]
+    verbs: [list, watch]
+  # Write the status of both kinds.
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters/status, flowerbackups/status]
     verbs: [update]
   # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
   # it, without its pods, when the claim template changes.
@@ -159,10 +171,14 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, watch]
-  # Read or generate the token Secret, and set the labels and owner of a generated one.
+  # Read or generate the token and TLS Secrets, and keep the generated ones current.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch]
+  # Manage the optional NetworkPolicy.
+  - apiGroups: [networking.k8s.io]
+    resources: [networkpolicies]
+    verbs: [get, create, patch, delete]
   # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]

@@ -19,13 +19,9 @@ use serde_json::{Value, json};
 
 use super::{
     admission,
-    observe::{
-        endpoint,
-        observed::{AuthView, Observed},
-        raft_view::RaftView,
-    },
+    observe::{self, observed::Observed, raft_view::RaftView},
     plan::{Hold, Plan, Step},
-    status,
+    restore, status,
     validate::ValidatedCluster,
 };
 use crate::{
@@ -281,26 +277,22 @@ async fn restart(
 
 /// The steps that are calls of the admin API.
 async fn call(stage: &Stage<'_>, plan: &Plan) -> Result<Acted, Error> {
-    let AuthView::Present(tokens) = &stage.observed.auth else {
-        return Ok(Acted::Nothing);
-    };
     if let Some(held) = failed_unseen(stage, &plan.step) {
         return Ok(held);
     }
-    let admin = stage.ctx.connect.connect(tokens);
     let target = match plan.step {
         Step::Fork { ordinal, .. } => ordinal,
         _ => stage.view.map_or(0, |view| view.leader_ordinal),
     };
-    let Some(at) = stage
-        .observed
-        .pods
-        .get(&target)
-        .and_then(|pod| pod.ip.as_deref())
-        .map(endpoint)
-    else {
+    let Some((admin, at)) = observe::reach(stage.ctx, stage.cluster, stage.observed, target) else {
         return Ok(Acted::Nothing);
     };
+    if let Step::Restore { cluster, member } = &plan.step {
+        let call = bootstrap(stage, cluster, *member, stage.fence(None));
+        return restore::poll(stage, &*admin, &at, call)
+            .await
+            .or_else(|error| refused(stage, &plan.step, error));
+    }
     let answer = send(
         stage,
         &plan.step,
@@ -486,6 +478,7 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, E
 async fn tell(stage: &Stage<'_>, step: &Step) {
     let reason = match step {
         Step::None | Step::NoteGeneration => return,
+        Step::Restore { .. } => Reason::Restored,
         Step::Fork { .. } => Reason::Forked,
         Step::SaveFork { .. } | Step::SaveIdentity { .. } => Reason::IdentitySaved,
         Step::Adopt { .. } => Reason::IdentityAdopted,

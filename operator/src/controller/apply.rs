@@ -77,8 +77,7 @@ fn replicas(object: Option<&Value>) -> Option<i64> {
     object?.pointer("/spec/replicas")?.as_i64()
 }
 
-/// Deletes the PodMonitor that `monitoring.podMonitor: false` no longer wants. Other kinds are
-/// always wanted.
+/// Deletes the optional objects that the spec has switched off.
 ///
 /// # Errors
 /// When the API server refuses or does not answer.
@@ -88,15 +87,22 @@ pub async fn prune(
     observed: &Observed,
     manifests: &[Manifest],
 ) -> Result<u32, Error> {
-    let unwanted = observed.live.iter().find(|((kind, name), _)| {
-        *kind == Kind::PodMonitor
-            && !manifests
-                .iter()
-                .any(|one| one.kind == *kind && one.name == *name)
-    });
-    let Some(((kind, name), live)) = unwanted else {
-        return Ok(0);
-    };
+    let mut writes = 0;
+    for ((kind, name), live) in &observed.live {
+        if !kind.is_wanted(cluster) && !manifests.iter().any(|one| one.kind == *kind) {
+            writes += delete(ctx, cluster, *kind, name, live).await?;
+        }
+    }
+    Ok(writes)
+}
+
+async fn delete(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    kind: Kind,
+    name: &str,
+    live: &Value,
+) -> Result<u32, Error> {
     let api: Api<DynamicObject> =
         Api::namespaced_with(ctx.client.clone(), &cluster.namespace, &kind.resource());
     let uid = live.pointer("/metadata/uid").and_then(Value::as_str);

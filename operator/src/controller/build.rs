@@ -10,6 +10,8 @@ use crate::labels;
 
 pub mod access;
 pub mod monitoring;
+pub(crate) mod mounts;
+mod network_policy;
 pub mod services;
 pub mod statefulset;
 
@@ -27,17 +29,20 @@ pub enum Kind {
     PodDisruptionBudget,
     /// Scraping, when its CRD exists.
     PodMonitor,
+    /// Restricts connections to the pods.
+    NetworkPolicy,
     /// The pods.
     StatefulSet,
 }
 
 impl Kind {
     /// All kinds in the order in which they are applied: what pods need comes first.
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::ServiceAccount,
         Self::Service,
         Self::PodDisruptionBudget,
         Self::PodMonitor,
+        Self::NetworkPolicy,
         Self::StatefulSet,
     ];
     /// Group, version and kind.
@@ -47,9 +52,18 @@ impl Kind {
             Self::Service => ("", "v1", "Service"),
             Self::PodDisruptionBudget => ("policy", "v1", "PodDisruptionBudget"),
             Self::PodMonitor => ("monitoring.coreos.com", "v1", "PodMonitor"),
+            Self::NetworkPolicy => ("networking.k8s.io", "v1", "NetworkPolicy"),
             Self::StatefulSet => ("apps", "v1", "StatefulSet"),
         };
         GroupVersionKind::gvk(group, version, kind)
+    }
+    /// False for an optional kind that the spec has switched off.
+    pub(super) fn is_wanted(self, cluster: &ValidatedCluster) -> bool {
+        match self {
+            Self::PodMonitor => cluster.monitoring.pod_monitor,
+            Self::NetworkPolicy => cluster.network_policy.is_some(),
+            _ => true,
+        }
     }
     /// As the client needs it.
     pub fn resource(self) -> ApiResource {
@@ -86,6 +100,7 @@ pub fn names(cluster: &ValidatedCluster) -> Vec<(Kind, String)> {
             (Kind::Service, name.service()),
             (Kind::Service, name.leader_service()),
             (Kind::PodMonitor, name.service()),
+            (Kind::NetworkPolicy, name.service()),
         ]);
     }
     all
@@ -107,6 +122,7 @@ pub fn build(cluster: &ValidatedCluster, replicas: u32, pod_monitors: bool) -> V
             services::client(cluster),
             services::leader(cluster),
         ]);
+        all.extend(network_policy::network_policy(cluster));
         if pod_monitors && cluster.monitoring.pod_monitor {
             all.push(monitoring::pod_monitor(cluster));
         }

@@ -5,16 +5,16 @@ use flower_api::report::{Lifecycle, Report};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
-    build::statefulset,
+    build::{mounts, statefulset},
     observe::{
         self,
         observed::{Observed, Topology},
         raft_view::RaftView,
     },
-    plan::{self, Facts, Plan, Requeue, spread},
+    plan::{self, Facts, Hold, Plan, Requeue, spread},
     validate::ValidatedCluster,
 };
-use crate::{context::Ctx, crd::FlowerClusterStatus, error::Error};
+use crate::{conditions::Reason, context::Ctx, crd::FlowerClusterStatus, error::Error};
 
 /// Groups that are observed at the same time.
 const CONCURRENCY: usize = 8;
@@ -79,28 +79,54 @@ fn topology(groups: &[Group]) -> Topology {
         .and_then(|view| observed.report(view.leader_ordinal));
     let is_formed = |group: &&Group| group.view.as_ref().is_some_and(|view| view.formed);
     let formed = groups.iter().take_while(is_formed).count() as u32;
-    // Copied data already has partitions in every group, so none may be left out.
-    let copied = cluster.fork_requested;
+    // Copied or restored data already has partitions in every group, so none may be left out.
+    let least = if cluster.fork_requested {
+        cluster.groups
+    } else {
+        observed.status.restored_groups.unsigned_abs()
+    };
     Topology {
         registered: leader.map(|report| report.partitioning.clone().unwrap_or_default().groups),
-        formed: if copied && formed < cluster.groups {
-            0
-        } else {
-            formed
-        },
+        formed: if formed < least { 0 } else { formed },
         unsupported: support(groups, |report| report.partitioning.is_some()) == Some(false),
         better_leader: None,
     }
 }
 
 /// Whether all responding members have a feature; `None` if none responds.
-pub(super) fn support(groups: &[Group], has: impl Fn(&Report) -> bool) -> Option<bool> {
+fn support(groups: &[Group], has: impl Fn(&Report) -> bool) -> Option<bool> {
     groups
         .iter()
         .flat_map(|group| group.observed.reports())
         .filter(|(_, report)| report.identity.lifecycle == Lifecycle::Member)
         .map(|(_, report)| has(report))
         .min()
+}
+
+/// Whether each live pod and pod template sets a variable.
+pub(super) fn setting<'a>(groups: &'a [Group], variable: &'a str) -> impl Iterator<Item = bool> {
+    groups
+        .iter()
+        .flat_map(|group| group.observed.pod_specs())
+        .map(move |pod| mounts::sets(pod, variable))
+}
+
+/// Why the variable for `field` cannot be added yet. Older nodes refuse to start with it.
+pub(super) fn postponed(groups: &[Group], variable: &str, field: &str) -> Option<Hold> {
+    if setting(groups, variable).max() != Some(false) {
+        return None;
+    }
+    match support(groups, |report| report.backup.is_some()) {
+        Some(true) => None,
+        Some(false) => Some(Hold::new(
+            Reason::UpgradeRequired,
+            format!("the running version does not support spec.{field}; upgrade spec.image"),
+        )),
+        None => Some(Hold::new(
+            Reason::WaitingForPods,
+            format!("spec.{field} is applied once a member responds"),
+        )),
+    }
 }
 
 /// Plans every group. Leaders are spread only when there is nothing else to do.

@@ -21,8 +21,7 @@ use serde_json::{Value, json};
 use super::{
     act::{self, Stage},
     build::{CONTAINER, statefulset},
-    metadata,
-    observe::{endpoint, observed::AuthView},
+    metadata, observe,
     plan::{
         Facts, Hold, Plan, Requeue,
         tasks::{self, Task},
@@ -330,15 +329,15 @@ impl Runner<'_> {
     }
 
     fn admin(&self, ordinal: Ordinal) -> Result<(Arc<dyn AdminApi>, Endpoint), Error> {
-        let observed = self.facts.observed;
-        match (&observed.auth, &observed.pods[&ordinal].ip) {
-            (AuthView::Present(tokens), Some(ip)) => {
-                Ok((self.stage.ctx.connect.connect(tokens), endpoint(ip)))
-            }
-            _ => Err(Error::Incomplete(
-                "a pod address or an accepted admin token",
-            )),
-        }
+        observe::reach(
+            self.stage.ctx,
+            self.facts.cluster,
+            self.facts.observed,
+            ordinal,
+        )
+        .ok_or(Error::Incomplete(
+            "a pod address or an accepted admin token",
+        ))
     }
 
     fn failed(&self, action: &str, ordinal: Ordinal) -> impl FnOnce(AdminError) -> Error {

@@ -5,7 +5,11 @@ use std::time::Instant;
 use prometheus::IntGaugeVec;
 
 use super::{
-    act::Acted, observe::observed::AuthView, plan::Step, status::Inputs, validate::ValidatedCluster,
+    act::Acted,
+    observe::observed::AuthView,
+    plan::{Step, hibernation},
+    status::Inputs,
+    validate::ValidatedCluster,
 };
 use crate::{
     error::Error,
@@ -113,8 +117,11 @@ fn set(family: &IntGaugeVec, labels: &[&str], value: Option<i64>) {
     }
 }
 
-/// Voters that a group can lose. `None` if it does not exist yet or could not be asked.
+/// Voters that a group can lose. `None` if it does not exist yet, hibernates or could not be asked.
 fn margin(inputs: &Inputs<'_>) -> Option<i64> {
+    if hibernation::is_active(inputs.cluster, inputs.observed) {
+        return None;
+    }
     let Some(view) = inputs.view else {
         let asked = matches!(inputs.observed.auth, AuthView::Present(_));
         return (asked && inputs.observed.group(inputs.cluster.group)?.bootstrapped).then_some(-1);

@@ -91,7 +91,7 @@ fn difference<'a>(
         .collect()
 }
 
-/// Updates pods, claims and the generated Secret. One rejected patch does not stop the others.
+/// Updates pods, claims and the generated Secrets. One rejected patch does not stop the others.
 pub(super) async fn sync(
     ctx: &Ctx,
     cluster: &ValidatedCluster,
@@ -109,6 +109,12 @@ pub(super) async fn sync(
     let secret = observed
         .generated_secret
         .iter()
+        .chain(
+            observed
+                .pki_secret
+                .iter()
+                .filter(|_| cluster.is_first_group()),
+        )
         .map(|live| ("Secret", live, &common));
     let objects: Vec<_> = pods.chain(claims).chain(secret).collect();
     let mut rejected = None;

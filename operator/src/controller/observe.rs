@@ -40,8 +40,13 @@ use super::{
 use observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView};
 
 use crate::{
-    conditions::Reason, context::Ctx, crd::FlowerClusterStatus, error::Error, labels,
+    conditions::Reason,
+    context::{Ctx, Trust},
+    crd::FlowerClusterStatus,
+    error::Error,
+    labels,
     names::Ordinal,
+    pki::Pki,
 };
 use raft_view::{NoLeader, RaftView};
 
@@ -62,7 +67,8 @@ pub(super) async fn objects(
     };
     children(ctx, cluster, &mut observed).await?;
     pods_and_claims(ctx, cluster, &mut observed).await?;
-    let secret = secret(ctx, cluster).await?;
+    pki(ctx, cluster, &mut observed).await?;
+    let secret = secret(ctx, cluster, &cluster.auth_secret).await?;
     observed.auth = auth(secret.as_ref());
     observed.generated_secret = secret
         .filter(|secret| {
@@ -89,8 +95,7 @@ pub async fn observe(
     if let AppView::Bundle { hash, .. } = &observed.app {
         observed.put_off = ctx.deferral(&cluster.uid, hash);
     }
-    if let AuthView::Present(tokens) = &observed.auth {
-        let admin = ctx.connect.connect(tokens);
+    if let Some(admin) = connect(ctx, cluster, &observed) {
         let (nodes, locked_out) = nodes(ctx, &admin, cluster, &observed.pods).await;
         observed.nodes = nodes;
         observed.foreign_addresses = copies::foreign_addresses(cluster, &observed);
@@ -137,12 +142,14 @@ async fn children(
         let api: Api<DynamicObject> =
             Api::namespaced_with(ctx.client.clone(), &cluster.namespace, &kind.resource());
         let object = format!("{kind:?} {name}");
-        let Some(live) = api
-            .get_opt(&name)
-            .await
-            .map_err(Error::kube("reading", object.as_str()))?
-        else {
-            continue;
+        let live = match api.get_opt(&name).await {
+            Ok(Some(live)) => live,
+            Ok(None) => continue,
+            // A custom role need not cover kinds that are switched off.
+            Err(kube::Error::Api(status)) if status.code == 403 && !kind.is_wanted(cluster) => {
+                continue;
+            }
+            Err(error) => return Err(Error::kube("reading", object)(error)),
         };
         let ours = live
             .owner_references()
@@ -154,7 +161,7 @@ async fn children(
         observed.orphans |= orphan;
         if !ours && !orphan {
             // One that is not wanted is in nobody's way.
-            if kind != Kind::PodMonitor || cluster.monitoring.pod_monitor {
+            if kind.is_wanted(cluster) {
                 observed.foreign.push(object);
             }
             continue;
@@ -240,15 +247,63 @@ async fn add_claims(
     Ok(())
 }
 
-async fn secret(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<Option<Secret>, Error> {
+pub(super) async fn secret(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    name: &str,
+) -> Result<Option<Secret>, Error> {
     let secrets: Api<Secret> = Api::namespaced(ctx.client.clone(), &cluster.namespace);
     secrets
-        .get_opt(&cluster.auth_secret)
+        .get_opt(name)
         .await
-        .map_err(Error::kube(
-            "reading",
-            format!("Secret {}", cluster.auth_secret),
-        ))
+        .map_err(Error::kube("reading", format!("Secret {name}")))
+}
+
+/// Reads the TLS Secret, under the same ownership rules as the other children.
+async fn pki(ctx: &Ctx, cluster: &ValidatedCluster, observed: &mut Observed) -> Result<(), Error> {
+    let name = cluster.name.pki_secret();
+    let Some(secret) = secret(ctx, cluster, &name).await? else {
+        return Ok(());
+    };
+    let owners = secret.owner_references();
+    let orphan = owners.is_empty() && labels::belong_to(secret.labels(), &cluster.name);
+    if orphan || owners.iter().any(|owner| owner.uid == cluster.uid) {
+        observed.orphans |= orphan;
+        observed.pki = Pki::read(&secret);
+        observed.pki_secret = Some(secret.metadata);
+    } else if cluster.tls.is_some() {
+        observed.foreign.push(format!("Secret {name}"));
+    }
+    Ok(())
+}
+
+/// An admin client for the cluster's pods; `None` without usable tokens.
+fn connect(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+) -> Option<Arc<dyn AdminApi>> {
+    let AuthView::Present(tokens) = &observed.auth else {
+        return None;
+    };
+    let Some(pki) = &observed.pki else {
+        return Some(ctx.connect.connect(tokens));
+    };
+    let trust = Trust {
+        ca_bundle: pki.identity.ca_bundle.clone(),
+        server_name: cluster.name.server_name(&cluster.namespace),
+    };
+    Some(ctx.connect.connect_tls(tokens, trust))
+}
+
+/// An admin client and the endpoint of one pod.
+pub(super) fn reach(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+    ordinal: Ordinal,
+) -> Option<(Arc<dyn AdminApi>, Endpoint)> {
+    connect(ctx, cluster, observed).zip(observed.pods.get(&ordinal)?.endpoint())
 }
 
 fn auth(secret: Option<&Secret>) -> AuthView {
@@ -321,7 +376,7 @@ async fn nodes(
     pods: &BTreeMap<Ordinal, PodView>,
 ) -> (BTreeMap<Ordinal, NodeView>, bool) {
     let asked = pods.iter().filter_map(|(ordinal, pod)| {
-        let endpoint = endpoint(pod.ip.as_deref()?);
+        let endpoint = pod.endpoint()?;
         let name = cluster.name.pod(cluster.group, *ordinal);
         Some(async move {
             let answer =

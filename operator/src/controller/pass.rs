@@ -5,7 +5,9 @@ use kube::Api;
 
 use super::{
     act::Acted,
-    admission, apply, build, classes,
+    admission, apply,
+    build::{self, mounts::BACKUP_VARIABLE},
+    classes,
     converge::{self, Outcome, objection},
     deletion,
     groups::{self, Group},
@@ -13,6 +15,7 @@ use super::{
     plan::{Plan, Requeue, Step},
     report::{save, summarize, tell},
     status::{self, refused},
+    tls,
     validate::{self, Refusal, ValidatedCluster},
 };
 use crate::{
@@ -104,6 +107,9 @@ async fn complete(ctx: &Ctx, group: &mut Group) -> Result<(), Error> {
     for (key, value) in ctx.settings.pod_monitor_labels.iter().cloned() {
         cluster.monitoring.labels.entry(key).or_insert(value);
     }
+    cluster
+        .operator_namespace
+        .clone_from(&ctx.settings.namespace);
     cluster.equivalent_template = build::statefulset::equivalent_template(cluster, observed);
     observed.pod_rejected = admission::missing_pod(ctx, cluster, observed).await?;
     observed.storage_classes = classes::read(ctx, cluster, observed).await;
@@ -117,12 +123,19 @@ async fn converge_all(
     old: &FlowerClusterStatus,
     mut groups: Vec<Group>,
 ) -> Result<End, Error> {
+    let tls = tls::reconcile(ctx, &object, &mut groups).await?;
+    let backup = groups::postponed(&groups, BACKUP_VARIABLE, "backup")
+        .filter(|_| object.spec.backup.is_some());
     for group in &mut groups {
+        group.cluster.backup.take_if(|_| backup.is_some());
         complete(ctx, group).await?;
     }
     let mut plans = groups::plan_all(&mut groups);
     if let Some(plan) = plans.iter_mut().find(|plan| plan.apply) {
         plan.also(objection(deletion::protect(ctx, &mut object).await)?);
+    }
+    for hold in tls.into_iter().chain(backup) {
+        plans[0].prefer_unexpected(hold);
     }
     let mut outcomes = Vec::new();
     for (group, plan) in groups.iter_mut().zip(plans) {

@@ -23,10 +23,12 @@ mod compaction;
 pub mod copies;
 mod expansion;
 mod groups;
+pub(crate) mod hibernation;
 pub mod membership;
 pub mod recovery;
 mod replacement;
 mod resize;
+pub(crate) mod restore;
 pub mod rollout;
 pub mod scale;
 mod space;
@@ -59,6 +61,15 @@ pub struct Plan {
 }
 
 impl Plan {
+    /// Adds a hold. One that needs attention replaces a routine one, whose cause it may be.
+    pub(super) fn prefer_unexpected(&mut self, other: Hold) {
+        if !other.reason.is_expected() {
+            self.hold.take_if(|hold| hold.reason.is_expected());
+        }
+        if self.hold.is_none() || !other.reason.is_expected() {
+            self.also(Some(other));
+        }
+    }
     /// Something else is not done either: what the plan waits for is told first.
     pub fn also(&mut self, other: Option<Hold>) {
         let Some(other) = other else { return };
@@ -93,7 +104,7 @@ impl Hold {
     pub fn is_progress(&self) -> bool {
         !matches!(
             self.reason,
-            Reason::Paused | Reason::NewerSpecSeen | Reason::CompactionBlocked
+            Reason::Paused | Reason::NewerSpecSeen | Reason::CompactionBlocked | Reason::Hibernated
         )
     }
 }
@@ -197,6 +208,9 @@ pub fn plan(facts: Facts<'_>) -> Plan {
         plan.requeue = Requeue::Soon;
         return plan;
     }
+    if hibernation::is_active(cluster, observed) {
+        return hibernation::plan(plan, observed);
+    }
     for verdict in concerns(facts, view.as_ref()) {
         match verdict() {
             Verdict::Pass => {}
@@ -278,7 +292,7 @@ fn concerns<'a>(
 }
 
 /// Reasons to touch nothing at all.
-fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Hold> {
+pub(super) fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Hold> {
     let cluster = facts.cluster;
     // By any member's word: without a leader, the past must not be acted on either.
     let told = facts

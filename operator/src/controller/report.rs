@@ -46,7 +46,12 @@ pub(super) async fn summarize(
     if let Some((reason, message)) = outlook::snapshot_event(old, &status) {
         ctx.events.normal(object, reason, &message).await;
     }
-    for reason in [Reason::StorageFull, Reason::VotersColocated] {
+    for reason in [
+        Reason::StorageFull,
+        Reason::VotersColocated,
+        Reason::ArchivingFailed,
+        Reason::DrillFailed,
+    ] {
         if !old.conditions.iter().any(|one| one.reason == reason.name())
             && let Some(new) = status
                 .conditions

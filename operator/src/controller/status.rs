@@ -2,12 +2,14 @@
 //! computation is pure; positions and lag stay out of it, or every write to the database
 //! would wake the operator.
 
+pub(super) mod backup;
 pub mod footprint;
 pub mod health;
 mod merge;
 pub(super) mod outlook;
 pub mod refused;
 pub(super) mod risks;
+mod tls;
 
 use flower_api::{
     ids::MemberId,
@@ -22,7 +24,7 @@ use super::{
         observed::{AppView, NodeView, Observed},
         raft_view::RaftView,
     },
-    plan::{Hold, Plan, Step, copies},
+    plan::{Hold, Plan, Step, copies, restore},
     validate::{Refusal, ValidatedCluster},
 };
 
@@ -92,6 +94,10 @@ pub(super) fn compute_all(old: &FlowerClusterStatus, all: &[Inputs<'_>]) -> Flow
     status.app = app(inputs);
     status.footprint = footprint::of_groups(old.footprint.as_ref(), &observed, inputs.now);
     outlook::update(old, &mut status, all);
+    status.tls = tls::status(all);
+    if inputs.plan.apply {
+        status.restored_groups = restore::restored_groups(cluster, inputs.observed);
+    }
     status.plan = merge::plan(all);
     let wanted = merge::conditions(all, &status);
     let says = |type_, is| {
@@ -107,6 +113,7 @@ pub(super) fn compute_all(old: &FlowerClusterStatus, all: &[Inputs<'_>]) -> Flow
     for one in wanted {
         conditions::set(&mut status.conditions, one, cluster.generation, inputs.now);
     }
+    backup::update(&mut status, all);
     if cluster.app.is_none() {
         conditions::unset(&mut status.conditions, Type::AppDeployed);
     }

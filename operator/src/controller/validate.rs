@@ -23,13 +23,16 @@ use crate::{
     crd::{
         self, App, FlowerCluster, FlowerClusterSpec, Monitoring, Pod, Service, WhenDeleted,
         pod::{OPERATOR_ENV, is_object_name},
+        security::NetworkPolicy,
     },
     labels,
     names::ClusterName,
 };
 
+pub mod backup;
 pub mod capacity;
 mod memory;
+pub mod tls;
 
 /// Smallest volume that can be worked with: the reserve, the log and some data.
 const MIN_VOLUME_BYTES: u64 = 128 * MIB;
@@ -93,6 +96,20 @@ pub struct ValidatedCluster {
     pub when_deleted: WhenDeleted,
     /// Stop acting.
     pub paused: bool,
+    /// Stop all pods.
+    pub hibernated: bool,
+    /// TLS settings.
+    pub tls: Option<tls::Tls>,
+    /// Whether pods mount the TLS files. It lags behind `tls` while TLS is switched on or off.
+    pub mount_tls: bool,
+    /// Who may connect, if that is restricted.
+    pub network_policy: Option<NetworkPolicy>,
+    /// The operator's namespace, which the NetworkPolicy admits.
+    pub operator_namespace: String,
+    /// Backup settings.
+    pub backup: Option<backup::Backup>,
+    /// The backup to start from.
+    pub restore: Option<backup::Restore>,
     /// Labels and annotations for every generated object.
     pub common: Common,
     /// The fork annotation names this FlowerCluster.
@@ -215,6 +232,13 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         pod: spec.pod.clone(),
         when_deleted: spec.volume_claims.when_deleted,
         paused: spec.paused,
+        hibernated: spec.hibernated,
+        tls: tls::settings(object, &name)?,
+        mount_tls: spec.tls.is_some(),
+        network_policy: spec.network_policy.clone(),
+        operator_namespace: String::new(),
+        backup: spec.backup.as_ref().map(backup::backup).transpose()?,
+        restore: backup::restore(object)?,
         common: common(spec, &name)?,
         fork_requested: fork_requested(object),
         equivalent_template: None,
@@ -390,6 +414,31 @@ fn auth_secret_is_kept(
     }
 }
 
+fn is_reserved_variable(name: &str) -> bool {
+    OPERATOR_ENV.contains(&name)
+        || ["FLOWER_JOIN_CLUSTER", "FLOWER_TLS_DIR"].contains(&name)
+        || name.starts_with("FLOWER_BACKUP_")
+}
+
+/// Parses a duration field to seconds. `bounds` are durations too.
+fn seconds_within(
+    reason: Reason,
+    field: &str,
+    text: &str,
+    bounds: [&str; 2],
+) -> Result<i64, Refusal> {
+    let [min, max] = bounds;
+    match amount::duration_ms(text) {
+        Some(ms) if (amount::duration_ms(min)..=amount::duration_ms(max)).contains(&Some(ms)) => {
+            Ok((ms / 1_000) as i64)
+        }
+        _ => refuse(
+            reason,
+            format!("spec.{field} is '{text}'; it must be a duration from {min} to {max}"),
+        ),
+    }
+}
+
 fn check_pod(pod: &Pod) -> Result<(), Refusal> {
     let reserved =
         |key: &String| key.starts_with("flowerdb.dev/") || key.starts_with("app.kubernetes.io/");
@@ -413,11 +462,7 @@ fn check_pod(pod: &Pod) -> Result<(), Refusal> {
             ),
         );
     }
-    if let Some(variable) = pod
-        .env
-        .iter()
-        .find(|one| OPERATOR_ENV.contains(&one.name.as_str()))
-    {
+    if let Some(variable) = pod.env.iter().find(|one| is_reserved_variable(&one.name)) {
         return refuse(
             Reason::EnvironmentReserved,
             format!(

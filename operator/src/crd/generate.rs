@@ -5,7 +5,7 @@
 use kube::CustomResourceExt;
 use serde_json::Value;
 
-use super::FlowerCluster;
+use super::{FlowerCluster, backup::FlowerBackup};
 
 /// The CRD of FlowerCluster, cleaned.
 pub fn flower_clusters() -> Value {
@@ -25,6 +25,28 @@ pub fn flower_clusters() -> Value {
             blank_below(source, true);
         }
     }
+    let spec = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    for peers in ["clients", "admins"] {
+        blank_below(
+            &mut spec["properties"]["networkPolicy"]["properties"][peers],
+            true,
+        );
+    }
+    clean(crd)
+}
+
+/// All CRDs as YAML documents, each changed by `edit`.
+fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_yaml_ng::Error> {
+    let backups = serde_json::to_value(FlowerBackup::crd()).expect("a CRD is JSON");
+    let mut texts = Vec::new();
+    for mut crd in [flower_clusters(), clean(backups)] {
+        edit(&mut crd);
+        texts.push(serde_yaml_ng::to_string(&crd)?);
+    }
+    Ok(texts.join("---\n"))
+}
+
+fn clean(mut crd: Value) -> Value {
     strip_formats(&mut crd);
     bound_numbers(&mut crd);
     default_nulls(&mut crd);
@@ -36,7 +58,7 @@ pub fn flower_clusters() -> Value {
 /// # Errors
 /// Never for what this module makes.
 pub fn yaml() -> Result<String, serde_yaml_ng::Error> {
-    let body = serde_yaml_ng::to_string(&flower_clusters())?;
+    let body = documents(|_| {})?;
     Ok(format!(
         "# Written by `flower-operator crds`; a test compares the two. Do not edit.\n{body}"
     ))
@@ -120,9 +142,8 @@ fn default_nulls(value: &mut Value) {
 /// # Errors
 /// Never for what this module makes.
 pub fn chart() -> Result<String, serde_yaml_ng::Error> {
-    let mut crd = flower_clusters();
-    crd["metadata"]["annotations"]["helm.sh/resource-policy"] = Value::String("keep".to_owned());
-    let body = serde_yaml_ng::to_string(&crd)?;
+    let body =
+        documents(|crd| crd["metadata"]["annotations"]["helm.sh/resource-policy"] = "keep".into())?;
     Ok(format!(
         "# Written by a test from the same source as crds/. Do not edit.\n{body}"
     ))

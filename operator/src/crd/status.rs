@@ -7,6 +7,11 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::{
+    backup::{ArchiveStatus, RecoverableWindow},
+    security::TlsStatus,
+};
+
 /// Observed state of the cluster.
 #[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
@@ -15,7 +20,7 @@ pub struct FlowerClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Ready, Accepted, Available, Progressing, Degraded, QuorumAtRisk, StorageAtRisk,
-    /// StaleSpec, AppDeployed.
+    /// StaleSpec, AppDeployed, Archiving, BackupVerified.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -65,6 +70,15 @@ pub struct FlowerClusterStatus {
     /// Memory and disk usage, rounded to 5% and updated at most once a minute.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub footprint: Option<FootprintStatus>,
+    /// The TLS stage, CA bundle and certificate expiry.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsStatus>,
+    /// The times to which all groups can be restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<RecoverableWindow>,
+    /// Number of groups that come from `spec.restore`. Groups added later start empty.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub restored_groups: i32,
     /// The operator's next step, or the reason it is waiting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,
@@ -140,6 +154,9 @@ pub struct GroupStatus {
     /// The next step or hold of this group. Absent in a cluster of one group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<PlanStatus>,
+    /// The state of this group's backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<ArchiveStatus>,
     /// Pods and members.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<MemberStatus>,

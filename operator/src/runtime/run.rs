@@ -43,7 +43,7 @@ pub struct RunArgs {
     /// Namespaces to watch, separated by commas; all when empty.
     #[arg(long, env = "FLOWER_OPERATOR_WATCH_NAMESPACES", value_delimiter = ',')]
     pub watch_namespaces: Vec<String>,
-    /// Namespace of the leader election Lease, normally the operator's own.
+    /// The operator's own namespace, for the leader election Lease and NetworkPolicies.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub namespace: String,
     /// Name of the leader election Lease.
@@ -135,6 +135,7 @@ fn context(args: &RunArgs, client: Client) -> anyhow::Result<Ctx> {
         settings: Settings {
             default_image: args.node_image.clone(),
             pod_monitor_labels: args.pod_monitor_labels.clone(),
+            namespace: args.namespace.clone(),
             ..Settings::default()
         },
         backoff: Backoff::default(),

@@ -49,14 +49,30 @@ fn the_crd_is_small_and_has_no_format_that_kubernetes_does_not_know() {
     assert!(version["subresources"]["status"].is_object());
 }
 
-/// Objects with one field each, which is null: every field below a schema in which the API server
-/// stores that. Fields of a list's elements are left out.
+/// A value with only the required fields, all of which are objects or strings.
+fn minimal(schema: &Value) -> Value {
+    if schema["type"] != "object" {
+        return json!("x");
+    }
+    let required = schema["required"].as_array().into_iter().flatten();
+    required
+        .filter_map(Value::as_str)
+        .map(|name| (name, minimal(&schema["properties"][name])))
+        .collect()
+}
+
+/// One minimal object for each field below `schema` in which the API server stores a null.
+/// Fields of a list's elements are left out.
 fn nulls(schema: &Value) -> Vec<Value> {
     let mut found = Vec::new();
     for (name, inner) in schema["properties"].as_object().into_iter().flatten() {
         let here = (inner["nullable"] == true).then_some(Value::Null);
         let all = here.into_iter().chain(nulls(inner));
-        found.extend(all.map(|value| json!({ name: value })));
+        found.extend(all.map(|value| {
+            let mut object = minimal(schema);
+            object[name] = value;
+            object
+        }));
     }
     found
 }

@@ -148,7 +148,7 @@ fn asked(method: &str, path: &str) -> Option<(String, String, String)> {
 #[tokio::test]
 async fn the_role_allows_what_is_called_and_little_more() {
     let mut world = World::sizable(
-        json!({ "replicas": 5, "app": { "bundle": { "configMapKeyRef": { "name": "a", "key": "b" } } } })).await;
+        json!({ "replicas": 5, "networkPolicy": {}, "app": { "bundle": { "configMapKeyRef": { "name": "a", "key": "b" } } } })).await;
     world.restart_operator();
     world
         .api
@@ -160,6 +160,7 @@ async fn the_role_allows_what_is_called_and_little_more() {
     world.edit(|spec| {
         spec["image"] = json!("registry.example/flower:2");
         spec["replicas"] = json!(3);
+        spec["networkPolicy"] = json!(null);
         spec["monitoring"] = json!({ "podMonitor": false });
         spec["volumeClaims"] = json!({ "whenDeleted": "Delete" });
     });
@@ -172,6 +173,7 @@ async fn the_role_allows_what_is_called_and_little_more() {
         spec["storage"] = json!({ "size": "20Gi" });
     });
     world.settle().await;
+    super::backup::request(&world, "manual").await;
     let log = world.api.take_log();
     let role = role();
     let called: BTreeSet<_> = log
@@ -190,6 +192,7 @@ async fn the_role_allows_what_is_called_and_little_more() {
                 "serviceaccounts",
                 "poddisruptionbudgets",
                 "podmonitors",
+                "networkpolicies",
             ];
             let watched = verb == "watch" || verb == "list";
             let repeated_event = resource == "events" && verb == "patch";

@@ -7,6 +7,7 @@ use flower_operator::controller::build::{self, Kind, Manifest, statefulset};
 use k8s_openapi::api::{
     apps::v1::StatefulSet,
     core::v1::{Service, ServiceAccount},
+    networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
 use serde::{Serialize, de::DeserializeOwned};
@@ -60,7 +61,14 @@ pub(super) fn specs() -> Vec<(&'static str, Value)> {
                 "monitoring": { "podMonitor": true, "labels": { "release": "prometheus" } },
             }),
         ),
+        ("production", production()),
     ]
+}
+
+/// The spec of the documented production example.
+fn production() -> Value {
+    let example = include_str!("../../../docs/operator/production.yaml");
+    serde_yaml_ng::from_str::<Value>(example).expect("YAML")["spec"].take()
 }
 
 fn text(manifests: &[Manifest]) -> String {
@@ -128,6 +136,7 @@ fn manifests_have_only_fields_that_the_api_has() {
                 Kind::Service => whole::<Service>(&manifest.object),
                 Kind::ServiceAccount => whole::<ServiceAccount>(&manifest.object),
                 Kind::PodDisruptionBudget => whole::<PodDisruptionBudget>(&manifest.object),
+                Kind::NetworkPolicy => whole::<NetworkPolicy>(&manifest.object),
                 Kind::PodMonitor => {}
             }
         }
@@ -139,6 +148,7 @@ fn only_what_needs_a_restart_changes_the_template() {
     let hash = |spec| statefulset::template_hash(&validated("orders", spec));
     let base = hash(json!({}));
     for spec in [
+        json!({ "groups": 4, "hibernated": true, "networkPolicy": {} }),
         json!({ "replicas": 5 }),
         json!({ "service": { "type": "NodePort" } }),
         json!({ "volumeClaims": { "whenDeleted": "Delete" } }),

@@ -1,5 +1,6 @@
 //! Tests of the operator as a whole: one binary, so that it links once.
 
+mod backup;
 mod catch_up;
 mod compaction;
 mod conditions;
@@ -10,7 +11,9 @@ mod docs;
 mod fuzz;
 mod golden;
 mod groups;
+mod hibernation;
 mod membership;
+mod network_policy;
 mod ownership;
 mod plan;
 mod pods;
@@ -22,5 +25,6 @@ mod resize;
 mod risks;
 mod rollout;
 mod support;
+mod tls;
 mod volumes;
 mod web;

@@ -5,7 +5,7 @@
 use flower_api::{limits::MIB, ports, sizing::CachePolicy};
 use serde_json::{Map, Value, json};
 
-use super::{CONTAINER, Kind, Manifest, hash, manifest};
+use super::{CONTAINER, Kind, Manifest, hash, manifest, mounts};
 use crate::{
     amount,
     controller::{metadata::Common, observe::observed::Observed, validate::ValidatedCluster},
@@ -177,6 +177,7 @@ fn pod_spec(cluster: &ValidatedCluster) -> Value {
             { "name": "tmp", "emptyDir": {} },
         ],
     });
+    mounts::add_volumes(cluster, &mut spec);
     let mut optional = Map::new();
     if !cluster.pull_secrets.is_empty() {
         let names: Vec<Value> = cluster
@@ -334,6 +335,7 @@ fn env(cluster: &ValidatedCluster, namespace: &str) -> Vec<Value> {
     if !cluster.is_first_group() {
         all.push(var("FLOWER_JOIN_CLUSTER", "true".to_owned()));
     }
+    all.extend(mounts::variables(cluster));
     all.extend(cluster.pod.env.iter().map(|one| json!(one)));
     all
 }

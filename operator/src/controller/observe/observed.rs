@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
+    admin::Endpoint,
     ids::{ClusterId, GroupId, MemberId},
     partitions::GroupAddresses,
     report::Report,
@@ -11,7 +12,7 @@ use flower_api::{
 use k8s_openapi::{
     api::{
         apps::v1::StatefulSet,
-        core::v1::{ContainerStatus, PersistentVolumeClaim, Pod},
+        core::v1::{ContainerStatus, PersistentVolumeClaim, Pod, PodSpec},
         storage::v1::StorageClass,
     },
     apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
@@ -21,10 +22,11 @@ use serde_json::Value;
 
 use crate::{
     amount::Amount,
-    controller::build::{CONTAINER, Kind},
+    controller::build::{CONTAINER, Kind, mounts},
     crd::{FlowerClusterStatus, status::GroupStatus},
     labels,
     names::Ordinal,
+    pki::Pki,
 };
 
 /// Everything that one pass saw.
@@ -38,6 +40,10 @@ pub struct Observed {
     pub orphans: bool,
     /// Metadata of the token Secret, if the operator generated it.
     pub generated_secret: Option<ObjectMeta>,
+    /// Metadata of the Secret `NAME-pki`.
+    pub pki_secret: Option<ObjectMeta>,
+    /// Its contents.
+    pub pki: Option<Pki>,
     /// The admission error that keeps a missing pod from being created.
     pub pod_rejected: Option<String>,
     /// Nodes whose Raft configuration has an address outside this FlowerCluster, and that address.
@@ -120,6 +126,8 @@ pub struct PodView {
     pub template_hash: Option<String>,
     /// `kubectl rollout restart` that it was made after.
     pub restarted_at: Option<String>,
+    /// Its container is configured for TLS.
+    pub tls: bool,
     /// Role label.
     pub role: Option<String>,
     /// Kubernetes node that it is scheduled on.
@@ -244,6 +252,10 @@ impl PodView {
             }),
             running: state.is_some_and(|state| state.running.is_some()),
             ready: container.is_some_and(|one| one.ready) && !marked_unready(pod),
+            tls: pod
+                .spec
+                .as_ref()
+                .is_some_and(|spec| mounts::sets(spec, mounts::TLS_VARIABLE)),
             host: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
             oom_killed: container.and_then(oom_killed),
             terminating: pod.metadata.deletion_timestamp.is_some(),
@@ -256,6 +268,15 @@ impl PodView {
                 .as_ref()
                 .and_then(|all| all.get(labels::ROLE).cloned()),
         }
+    }
+    /// Its admin API, once it has an address.
+    pub(crate) fn endpoint(&self) -> Option<Endpoint> {
+        let plain = super::endpoint(self.ip.as_deref()?);
+        Some(if self.tls {
+            Endpoint(plain.0.replacen("http", "https", 1))
+        } else {
+            plain
+        })
     }
     /// Ready, and to stay: a pod on its way out can be ready until its process ends.
     pub fn serves(&self) -> bool {
@@ -436,6 +457,18 @@ impl Observed {
             requested_size(claim)?,
             claim.spec.as_ref()?.storage_class_name.clone(),
         ))
+    }
+    /// The specs of the live pod template and of all pods.
+    pub(crate) fn pod_specs(&self) -> impl Iterator<Item = &PodSpec> {
+        let template = self
+            .statefulset
+            .iter()
+            .filter_map(|set| set.spec.as_ref()?.template.spec.as_ref());
+        template.chain(
+            self.pod_objects
+                .values()
+                .filter_map(|pod| pod.spec.as_ref()),
+        )
     }
     /// Whether the StatefulSet is being deleted.
     pub fn statefulset_terminating(&self) -> bool {

@@ -3,7 +3,7 @@
 
 use flower_api::{ids::ClusterId, report::Lifecycle};
 
-use super::{Facts, Hold, Step, Verdict, copies, groups};
+use super::{Facts, Hold, Step, Verdict, copies, groups, restore};
 use crate::{
     conditions::Reason,
     controller::observe::{observed::NodeView, raft_view::NoLeader},
@@ -106,10 +106,7 @@ fn saved_but_absent(facts: Facts<'_>, cluster: &ClusterId, group: Option<&GroupS
     };
     match (report.identity.lifecycle, report.identity.member) {
         (Lifecycle::Uninitialized, Some(member)) if first == Some(member) => {
-            Verdict::Do(Step::Bootstrap {
-                cluster: cluster.clone(),
-                member,
-            })
+            restore::or_bootstrap(facts, cluster.clone(), member)
         }
         // Its volume was exchanged between the save and the bootstrap. Whether the call was
         // made is unknown: with more than one replica nothing can have been accepted, as the

@@ -55,6 +55,13 @@ pub enum Step {
         /// Saved first member.
         member: MemberId,
     },
+    /// Create the saved first member from a backup.
+    Restore {
+        /// Saved cluster id.
+        cluster: ClusterId,
+        /// Saved first member.
+        member: MemberId,
+    },
     /// Add a member that does not vote yet.
     AddLearner {
         /// Its pod.
@@ -132,6 +139,7 @@ impl Step {
             Self::Adopt { .. } => "adopt",
             Self::SaveRecovery { .. } => "save-recovery",
             Self::Bootstrap { .. } => "bootstrap",
+            Self::Restore { .. } => "restore",
             Self::AddLearner { .. } => "add-learner",
             Self::Promote { .. } => "promote",
             Self::Transfer { .. } => "transfer",
@@ -145,7 +153,8 @@ impl Step {
         }
     }
     /// All words of `name`, for metrics that start at 0.
-    pub const NAMES: [&'static str; 16] = [
+    pub const NAMES: [&'static str; 17] = [
+        "restore",
         "save-fork",
         "fork",
         "save-identity",
@@ -187,6 +196,7 @@ impl fmt::Display for Step {
             Self::Bootstrap { cluster, member } => {
                 write!(f, "bootstrap cluster {cluster} from member {member}")
             }
+            Self::Restore { cluster, .. } => write!(f, "restore the backup as cluster {cluster}"),
             Self::AddLearner { ordinal, member } => {
                 write!(f, "add member {member} (pod {ordinal}) as a learner")
             }

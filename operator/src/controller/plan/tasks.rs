@@ -3,7 +3,9 @@
 
 use flower_api::{ids::MemberId, partitions::GroupAddresses};
 
-use super::{Facts, Plan, Step, catch_up, compaction, expansion, groups, resize, storage};
+use super::{
+    Facts, Plan, Step, catch_up, compaction, expansion, groups, hibernation, resize, storage,
+};
 use crate::{controller::observe::raft_view::RaftView, names::Ordinal};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,7 +56,7 @@ pub(crate) enum Task {
 /// The tasks of this pass.
 pub(crate) fn due(facts: Facts<'_>, view: Option<&RaftView>, plan: &Plan) -> Vec<Task> {
     let mut tasks = Vec::new();
-    if !plan.apply {
+    if !plan.apply || hibernation::is_active(facts.cluster, facts.observed) {
         return tasks;
     }
     tasks.extend(storage::tasks(facts));

@@ -7,7 +7,7 @@ use crate::{
     controller::{
         act::Acted,
         observe::observed::{AppView, AuthView, ClaimView, NodeView, PodView},
-        plan::{Hold, Step},
+        plan::{Hold, Step, hibernation},
     },
     crd::FlowerClusterStatus,
 };
@@ -26,6 +26,21 @@ pub fn conditions(
         Some(hold) => blind(hold),
         None => heard(inputs, status, hold),
     };
+    if hibernation::is_active(inputs.cluster, inputs.observed) {
+        let expected = [
+            Type::Ready,
+            Type::Available,
+            Type::Degraded,
+            Type::QuorumAtRisk,
+        ];
+        for (_, said) in all.iter_mut().filter(|(type_, _)| expected.contains(type_)) {
+            *said = (
+                false,
+                Reason::Hibernated,
+                "the cluster is hibernated".to_owned(),
+            );
+        }
+    }
     all.extend(app(inputs).map(|said| (Type::AppDeployed, said)));
     all.into_iter()
         .map(|(type_, (status, reason, message))| Wanted {
@@ -59,7 +74,7 @@ fn heard(
 ) -> Vec<(Type, Said)> {
     // These holds explain a missing leader or member better than the generic messages do.
     let cause = hold.filter(|hold| match hold.reason {
-        Reason::CopiedVolumes => true,
+        Reason::CopiedVolumes | Reason::RestoreFailed | Reason::TlsSecretInvalid => true,
         Reason::PodRejected => inputs.observed.pod_rejected.is_some(),
         _ => false,
     });
@@ -156,6 +171,7 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
         | Step::Fork { .. }
         | Step::Bootstrap { .. }
         | Step::MarkFormed => Some(Reason::Bootstrapping),
+        Step::Restore { .. } => Some(Reason::Restoring),
         Step::SaveRecovery { .. } => Some(Reason::Replacing),
         Step::AddLearner { .. } | Step::Promote { .. } => Some(Reason::CatchingUp),
         // The group is told a new spec before anything else is done for it.
@@ -166,7 +182,12 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
         Step::Deploy { .. } | Step::ReleaseApp => Some(Reason::Deploying),
     };
     match (reason, hold) {
-        (_, Some(hold)) if hold.reason == Reason::PodRejected => {
+        (_, Some(hold))
+            if matches!(
+                hold.reason,
+                Reason::PodRejected | Reason::Restoring | Reason::RestoreFailed
+            ) =>
+        {
             (true, hold.reason, hold.message.clone())
         }
         (Some(reason), _) => (true, reason, inputs.plan.step.to_string()),

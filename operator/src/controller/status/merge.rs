@@ -67,8 +67,9 @@ fn of_group(inputs: &Inputs<'_>, group: &GroupStatus) -> Vec<Wanted> {
         ..FlowerClusterStatus::default()
     };
     let mut list = health::conditions(inputs, &alone, hold(inputs).as_ref());
-    // A group that is still being added serves nobody yet.
-    if !inputs.cluster.is_first_group() && !group.registered {
+    // A group that is still being added serves nobody yet, unless its data comes from a backup.
+    let restored = inputs.observed.status.restored_groups.unsigned_abs();
+    if group.group.0 >= restored.max(1) && !group.registered {
         list.retain(|one| !matches!(one.type_, Type::Available | Type::QuorumAtRisk));
         for ready in list
             .iter_mut()

@@ -55,6 +55,7 @@ pub fn as_made(
         cluster.auth_secret.clone_from(secret);
     }
     let pods = live.and_then(|set| set.spec.as_ref()?.replicas);
+    cluster.hibernated = pods == Some(0);
     let voters = status.group(cluster.group).map(|group| group.voters);
     let members = pods.or(voters).and_then(|count| u32::try_from(count).ok());
     cluster.replicas = members.unwrap_or(cluster.replicas);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
     admin::{AdminError, Done, Fence, code},
+    backup::{BackupStatus, Job},
     capacity::{Capacity, SNAPSHOT_BANDWIDTH_BYTES},
     ids::{ClusterId, GroupId, MemberId, Revision},
     partitions::Partitioning,
@@ -13,6 +14,7 @@ use flower_api::{
         ConfigVersion, Configuration, CopiedData, DeploymentInfo, Disk, FollowerLag, Footprint,
         Identity, ImageProgress, Lifecycle, Positions, Report, Role, StoredOwner,
     },
+    tls::TlsStatus,
     wire::Problem,
 };
 use sha2::{Digest, Sha256};
@@ -50,6 +52,8 @@ pub struct Node {
     pub footprint: Footprint,
     /// It responds, but receives no entries.
     pub stalled: bool,
+    /// The TLS files that it has loaded.
+    pub tls: Option<TlsStatus>,
     /// A snapshot in transit.
     pub receiving: Option<ImageProgress>,
 }
@@ -58,6 +62,7 @@ impl Node {
     /// The node after its process has started again.
     pub(super) fn restarted(mut self) -> Self {
         (self.up, self.reachable) = (true, true);
+        self.tls = None;
         self.capacity.workers = self.capacity.target_workers;
         self.capacity.snapshot_bandwidth_bytes = SNAPSHOT_BANDWIDTH_BYTES;
         if std::mem::take(&mut self.capacity.compaction.pending) {
@@ -98,6 +103,10 @@ pub struct Group {
     pub partitioning: Partitioning,
     /// Groups 1 and up, at the addresses `10.0.GROUP.ORDINAL`.
     pub(super) others: Vec<super::fake::Fake>,
+    /// The state of the archive.
+    pub backup: BackupStatus,
+    /// The response to backup and restore calls.
+    pub job: Job,
     next_member: u64,
     /// uid and generation of the FlowerCluster that acted last.
     pub(super) owner: Option<(String, i64)>,
@@ -128,6 +137,7 @@ impl Group {
                 footprint: footprint(),
                 stalled: false,
                 receiving: None,
+                tls: None,
             }
             .restarted(),
         );
@@ -280,8 +290,8 @@ impl Group {
             replayed_entries: 0,
             full_repairs: 0,
             partitioning: (!self.released).then(|| self.partitioning.clone()),
-            backup: None,
-            tls: None,
+            backup: (!self.released).then(|| self.backup.clone()),
+            tls: node.tls.clone(),
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
             state_checksum: format!("{:x}", node.log),
             footprint: node.footprint.clone(),

@@ -9,6 +9,7 @@ use flower_api::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, code,
     },
+    backup::{Job, Phase, Restore, TakeBackup},
     capacity::{Compact, Tune},
     partitions::SetGroups,
     report::{ConfigVersion, Configuration, Identity, Report},
@@ -30,6 +31,13 @@ impl Connect for Fake {
 }
 
 impl Fake {
+    fn job(&self, at: &Endpoint, what: String) -> Job {
+        let fake = self.group_at(at);
+        let mut group = fake.0.lock();
+        group.log.push(what);
+        group.job.clone()
+    }
+
     fn group_at(&self, at: &Endpoint) -> Self {
         match locate(&address(at)).0 {
             0 => self.clone(),
@@ -61,6 +69,7 @@ impl Fake {
 
 fn address(at: &Endpoint) -> String {
     at.0.trim_start_matches("http://")
+        .trim_start_matches("https://")
         .trim_end_matches(":7702")
         .to_owned()
 }
@@ -245,6 +254,22 @@ impl AdminApi for Fake {
                 configuration: None,
             })
         })
+    }
+    async fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
+        Ok(self.job(at, format!("backup {}", call.name)))
+    }
+    async fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
+        let job = self.job(
+            at,
+            format!(
+                "restore {} {:?} {}",
+                call.store.url, call.target, call.groups
+            ),
+        );
+        if job.phase == Phase::Completed {
+            self.bootstrap(at, &call.bootstrap).await?;
+        }
+        Ok(job)
     }
     async fn release_app(&self, at: &Endpoint, fence: &Fence) -> Result<Done, AdminError> {
         self.change(at, "release".to_owned(), |group, at| {

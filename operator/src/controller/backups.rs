@@ -1,0 +1,180 @@
+//! The controller for FlowerBackups. It asks each group's leader for a snapshot named after the
+//! object's uid, so repeating the request is safe across failovers and operator restarts.
+
+use std::sync::Arc;
+
+use flower_api::backup::{Job, Phase, TakeBackup};
+use futures::StreamExt;
+use kube::{
+    Api, ResourceExt,
+    api::PostParams,
+    runtime::{Controller, controller::Action, watcher},
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    groups::{self, Group},
+    observe,
+    restore::percent,
+    status::{backup::time, refused},
+};
+use crate::{
+    context::Ctx,
+    crd::{
+        FlowerCluster,
+        backup::{BackupPhase, FlowerBackup, FlowerBackupStatus, GroupSnapshot},
+    },
+    error::Error,
+};
+
+pub(super) async fn run(ctx: Arc<Ctx>, backups: Api<FlowerBackup>, stop: CancellationToken) {
+    let retry = |_, error: &Error, ctx: Arc<Ctx>| {
+        ctx.metrics.error(error.category());
+        Action::requeue(ctx.settings.resync)
+    };
+    Controller::new(backups, watcher::Config::default())
+        .graceful_shutdown_on(stop.cancelled_owned())
+        .run(reconcile, retry, ctx)
+        .for_each(|result| async move {
+            if let Err(error) = result {
+                tracing::warn!(?error, "cannot reconcile FlowerBackups");
+            }
+        })
+        .await;
+}
+
+/// Advances one FlowerBackup.
+///
+/// # Errors
+/// When the API server refuses or does not respond.
+pub async fn reconcile(backup: Arc<FlowerBackup>, ctx: Arc<Ctx>) -> Result<Action, Error> {
+    let ended = |phase| matches!(phase, BackupPhase::Completed | BackupPhase::Failed);
+    let mut status = backup.status.clone().unwrap_or_default();
+    if ended(status.phase) {
+        return Ok(Action::await_change());
+    }
+    status.message = advance(&ctx, &backup, &mut status).await?;
+    let now = format!("{:.3}", (ctx.now)());
+    if status.phase != BackupPhase::Pending {
+        status.started_at.get_or_insert(now.clone());
+    }
+    status.completed_at = ended(status.phase).then_some(now);
+    let pause = match status.phase {
+        BackupPhase::Running => ctx.settings.poll,
+        _ => ctx.settings.resync,
+    };
+    if backup.status.as_ref() != Some(&status) {
+        let api: Api<FlowerBackup> =
+            Api::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
+        let name = backup.name_any();
+        let updated = FlowerBackup {
+            status: Some(status),
+            ..(*backup).clone()
+        };
+        api.replace_status(&name, &PostParams::default(), &updated)
+            .await
+            .map_err(Error::kube(
+                "writing the status of",
+                format!("FlowerBackup {name}"),
+            ))?;
+    }
+    Ok(Action::requeue(pause))
+}
+
+/// Updates the phase and the finished snapshots, and returns the message.
+async fn advance(
+    ctx: &Ctx,
+    backup: &FlowerBackup,
+    status: &mut FlowerBackupStatus,
+) -> Result<Option<String>, Error> {
+    let name = &backup.spec.cluster_name;
+    let clusters: Api<FlowerCluster> =
+        Api::namespaced(ctx.client.clone(), &backup.namespace().unwrap_or_default());
+    let object = clusters
+        .get_opt(name)
+        .await
+        .map_err(Error::kube("reading", format!("FlowerCluster {name}")))?;
+    let Some((cluster, object)) = object.as_ref().and_then(refused::readable).zip(object) else {
+        status.phase = BackupPhase::Pending;
+        return Ok(Some(format!("FlowerCluster {name} does not exist")));
+    };
+    let known = object.status.unwrap_or_default();
+    let replaced = status.cluster_id.is_some() && status.cluster_id != known.cluster_id;
+    if replaced || object.spec.backup.is_none() {
+        status.phase = BackupPhase::Failed;
+        let why = if replaced {
+            "was replaced during the backup"
+        } else {
+            "has no spec.backup; set it and create another FlowerBackup"
+        };
+        return Ok(Some(format!("FlowerCluster {name} {why}")));
+    }
+    let mut message = None;
+    for group in groups::observe(ctx, &cluster, &known).await? {
+        if status
+            .groups
+            .iter()
+            .any(|done| done.group == group.cluster.group)
+        {
+            continue;
+        }
+        let note = match request(ctx, &group, backup.uid().unwrap_or_default()).await {
+            Ok(job) => {
+                status.cluster_id.clone_from(&known.cluster_id);
+                record(status, &group, job)
+            }
+            Err(why) => Some(why),
+        };
+        let note = note.map(|note| group.cluster.qualify(&note));
+        if status.phase == BackupPhase::Failed {
+            return Ok(note);
+        }
+        message = message.or(note);
+    }
+    if message.is_none() {
+        status.phase = BackupPhase::Completed;
+    }
+    Ok(message)
+}
+
+/// The error is a reason to wait.
+async fn request(ctx: &Ctx, group: &Group, name: String) -> Result<Job, String> {
+    let (admin, at) = group
+        .view
+        .as_ref()
+        .filter(|view| view.formed)
+        .and_then(|view| observe::reach(ctx, &group.cluster, &group.observed, view.leader_ordinal))
+        .ok_or("waiting for a leader")?;
+    admin
+        .backup(
+            &at,
+            &TakeBackup {
+                name,
+                verify: false,
+            },
+        )
+        .await
+        .map_err(|error| error.to_string())
+}
+
+/// Returns a message unless the group's snapshot is complete.
+fn record(status: &mut FlowerBackupStatus, group: &Group, job: Job) -> Option<String> {
+    status.phase = BackupPhase::Running;
+    match (job.phase, &job.snapshot) {
+        (Phase::Completed, Some(snapshot)) => {
+            status.groups.push(GroupSnapshot {
+                group: group.cluster.group,
+                time: time(snapshot.at_ms),
+                revision: snapshot.revision.0,
+                bytes: snapshot.bytes,
+            });
+            status.groups.sort_by_key(|one| one.group);
+            None
+        }
+        (Phase::Failed, _) => {
+            status.phase = BackupPhase::Failed;
+            Some(job.error.unwrap_or_default())
+        }
+        _ => Some(format!("{}% uploaded", percent(&job))),
+    }
+}

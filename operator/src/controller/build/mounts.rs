@@ -1,0 +1,103 @@
+//! The volumes and variables that TLS, backups and restores add to the pod template. Pure.
+
+use flower_api::tls::file;
+use k8s_openapi::api::core::v1::PodSpec;
+use serde_json::{Value, json};
+
+use super::CONTAINER;
+use crate::controller::validate::{ValidatedCluster, backup::Location};
+
+/// Set in exactly those pods that serve TLS.
+pub(crate) const TLS_VARIABLE: &str = "FLOWER_TLS_DIR";
+/// Set in exactly those pods that take backups.
+pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_BACKUP_URL";
+const TLS_DIR: &str = "/etc/flower/tls";
+
+/// Whether the database container sets a variable.
+pub(crate) fn sets(pod: &PodSpec, variable: &str) -> bool {
+    pod.containers
+        .iter()
+        .filter(|one| one.name == CONTAINER)
+        .flat_map(|one| one.env.iter().flatten())
+        .any(|one| one.name == variable)
+}
+
+pub(super) fn variables(cluster: &ValidatedCluster) -> impl Iterator<Item = Value> {
+    let mut all = vec![(TLS_VARIABLE, cluster.mount_tls.then(|| TLS_DIR.to_owned()))];
+    if let Some(backup) = cluster.backup.clone() {
+        let store = backup.location.store;
+        let ms = |seconds: i64| Some((seconds * 1_000).to_string());
+        all.extend([
+            (BACKUP_VARIABLE, Some(store.url)),
+            ("FLOWER_BACKUP_ENDPOINT", store.endpoint),
+            ("FLOWER_BACKUP_REGION", store.region),
+            ("FLOWER_BACKUP_CREDENTIALS_DIR", store.credentials_dir),
+            (
+                "FLOWER_BACKUP_WORKLOAD_IDENTITY",
+                store.workload_identity.then(|| "true".to_owned()),
+            ),
+            ("FLOWER_BACKUP_SCHEDULE", Some(backup.schedule)),
+            ("FLOWER_BACKUP_DRILL_SCHEDULE", backup.drill_schedule),
+            ("FLOWER_BACKUP_RETENTION_MS", ms(backup.retention_seconds)),
+            ("FLOWER_BACKUP_INTERVAL_MS", ms(backup.interval_seconds)),
+        ]);
+    }
+    all.into_iter()
+        .filter_map(|(name, value)| Some(json!({ "name": name, "value": value? })))
+}
+
+pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
+    if cluster.mount_tls {
+        // The Secret also holds the CA's key, which pods must not see.
+        let items = [file::CERTIFICATE, file::KEY, file::CA, file::MODE]
+            .map(|key| json!({ "key": key, "path": key }));
+        let secret = json!({ "secretName": cluster.name.pki_secret(), "items": items });
+        push(
+            &mut pod["volumes"],
+            json!({ "name": "tls", "secret": secret }),
+        );
+        mount(pod, "tls", TLS_DIR, true);
+    }
+    let backup = cluster.backup.as_ref().map(|one| &one.location);
+    if let Some(location) = backup {
+        add_store(pod, "backup", location, location.claim.is_none());
+    }
+    if let Some(location) = cluster.restore.as_ref().map(|one| &one.location) {
+        // A pod cannot list one claim as two volumes.
+        if location.claim.is_some() && backup.is_some_and(|one| one.claim == location.claim) {
+            mount(pod, "backup", &location.directory, true);
+        } else {
+            add_store(pod, "restore", location, true);
+        }
+    }
+}
+
+fn add_store(pod: &mut Value, name: &str, location: &Location, read_only: bool) {
+    let volume = match (&location.claim, &location.secret) {
+        (Some(claim), _) => {
+            json!({ "name": name, "persistentVolumeClaim": { "claimName": claim } })
+        }
+        // Missing credentials must not keep the database from starting.
+        (_, Some(secret)) => {
+            json!({ "name": name, "secret": { "secretName": secret, "optional": true } })
+        }
+        (None, None) => return,
+    };
+    push(&mut pod["volumes"], volume);
+    mount(pod, name, &location.directory, read_only);
+}
+
+fn mount(pod: &mut Value, name: &str, path: &str, read_only: bool) {
+    let mut mount = json!({ "name": name, "mountPath": path });
+    // The API server drops `false`, which would then look like drift.
+    if read_only {
+        mount["readOnly"] = json!(true);
+    }
+    push(&mut pod["containers"][0]["volumeMounts"], mount);
+}
+
+fn push(list: &mut Value, item: Value) {
+    if let Some(list) = list.as_array_mut() {
+        list.push(item);
+    }
+}

@@ -1,0 +1,62 @@
+//! Whether a new group starts from a backup or empty. Pure.
+
+use flower_api::ids::{ClusterId, MemberId};
+
+use super::{Facts, Hold, Step, Verdict, rollout};
+use crate::{
+    conditions::Reason,
+    controller::{observe::observed::Observed, validate::ValidatedCluster},
+};
+
+/// The next `status.restoredGroups`, from group 0. It follows the spec until that group has data.
+pub(crate) fn restored_groups(cluster: &ValidatedCluster, observed: &Observed) -> i32 {
+    let empty = observed.report(0).is_some()
+        && observed.clusters_on_volumes().is_empty()
+        && !observed
+            .group(cluster.group)
+            .is_some_and(|group| group.bootstrapped);
+    match &cluster.restore {
+        _ if !empty => observed.status.restored_groups,
+        Some(_) => cluster.groups as i32,
+        None => 0,
+    }
+}
+
+/// The step that creates a group's first member.
+pub(super) fn or_bootstrap(facts: Facts<'_>, cluster: ClusterId, member: MemberId) -> Verdict {
+    let (spec, observed) = (facts.cluster, facts.observed);
+    let block = |reason, message| Verdict::Block(Hold::new(reason, message));
+    let restored = observed.status.restored_groups;
+    // Saved first, so that no crash can leave some groups restored and others empty.
+    if spec.is_first_group() && restored != restored_groups(spec, observed) {
+        return block(Reason::Restoring, "recording the groups to restore");
+    }
+    if spec.group.0 >= restored.unsigned_abs() {
+        return Verdict::Do(Step::Bootstrap { cluster, member });
+    }
+    if spec.restore.is_none() {
+        return block(
+            Reason::RestoreFailed,
+            "spec.restore was removed before all groups were restored; delete this FlowerCluster and its claims, and restore again",
+        );
+    }
+    // A corrected Secret name or image must reach the pod first.
+    if let Some((why, pod)) = rollout::stale(facts, 0).zip(observed.pods.get(&0)) {
+        return Verdict::Do(Step::RestartPod {
+            ordinal: 0,
+            uid: pod.uid.clone(),
+            evict: false,
+            why,
+        });
+    }
+    if observed
+        .report(0)
+        .is_some_and(|report| report.backup.is_none())
+    {
+        return block(
+            Reason::UpgradeRequired,
+            "the running version does not support spec.restore; upgrade spec.image",
+        );
+    }
+    Verdict::Do(Step::Restore { cluster, member })
+}

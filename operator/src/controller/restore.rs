@@ -1,0 +1,56 @@
+//! Starts and polls the restore of a group's first member.
+
+use flower_api::{
+    admin::{AdminApi, AdminError, Bootstrap, Endpoint},
+    backup::{Job, Phase, Restore},
+};
+
+use super::{
+    act::{Acted, Stage},
+    plan::Hold,
+};
+use crate::conditions::Reason;
+
+/// The node retries a failed restore when the call is repeated, and stays empty until one succeeds.
+pub(super) async fn poll(
+    stage: &Stage<'_>,
+    admin: &dyn AdminApi,
+    at: &Endpoint,
+    bootstrap: Bootstrap,
+) -> Result<Acted, AdminError> {
+    let Some(spec) = stage.cluster.restore.clone() else {
+        return Ok(Acted::Nothing);
+    };
+    let call = Restore {
+        bootstrap,
+        store: spec.location.store,
+        source: spec.source,
+        target: spec.target,
+        groups: stage.observed.status.restored_groups.unsigned_abs(),
+    };
+    let job = admin.restore(at, &call).await?;
+    let (reason, message) = match job.phase {
+        Phase::Completed => return Ok(Acted::Done),
+        Phase::Running => (
+            Reason::Restoring,
+            format!("the restore is {}% complete", percent(&job)),
+        ),
+        Phase::Failed => (
+            Reason::RestoreFailed,
+            format!(
+                "the restore failed and will be retried: {}",
+                job.error.unwrap_or_default()
+            ),
+        ),
+    };
+    Ok(Acted::Held(Hold::new(reason, message)))
+}
+
+/// Progress in steps of 5, because every change of a status triggers a pass.
+pub(super) fn percent(job: &Job) -> u64 {
+    (job.done_bytes * 20)
+        .checked_div(job.total_bytes)
+        .unwrap_or(0)
+        .min(19)
+        * 5
+}

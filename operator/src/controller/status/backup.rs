@@ -1,0 +1,153 @@
+//! The recoverable window and the conditions `Archiving` and `BackupVerified`. Pure.
+
+use flower_api::backup::BackupStatus;
+use jiff::Timestamp;
+
+use super::{Inputs, footprint::INTERVAL_SECONDS};
+use crate::{
+    conditions::{self, Reason, Type, Wanted},
+    controller::plan::hibernation,
+    crd::{
+        FlowerClusterStatus,
+        backup::{ArchiveStatus, RecoverableWindow},
+    },
+};
+
+/// RFC 3339 with a fixed width, so that times can be compared as text.
+pub(crate) fn time(unix_ms: u64) -> String {
+    format!(
+        "{:.3}",
+        Timestamp::from_millisecond(unix_ms as i64).unwrap_or_default()
+    )
+}
+
+pub(super) fn update(status: &mut FlowerClusterStatus, all: &[Inputs<'_>]) {
+    let Inputs {
+        cluster, plan, now, ..
+    } = all[0];
+    // A refused or paused spec says nothing about the settings that the pods run with.
+    let has = |type_: Type| {
+        status
+            .conditions
+            .iter()
+            .any(|one| one.type_ == type_.as_str())
+    };
+    let (enabled, drills) = match &cluster.backup {
+        _ if !plan.apply => (has(Type::Archiving), has(Type::BackupVerified)),
+        Some(backup) => (true, backup.drill_schedule.is_some()),
+        None => (false, false),
+    };
+    let due = status
+        .backup
+        .as_ref()
+        .and_then(|window| window.recoverable_to.parse::<Timestamp>().ok())
+        .is_none_or(|to| now.as_second() - to.as_second() >= INTERVAL_SECONDS);
+    for (group, inputs) in status.groups.iter_mut().zip(all) {
+        let old = group.backup.take().unwrap_or_default();
+        let report = inputs
+            .leader_report()
+            .and_then(|report| report.backup.as_ref());
+        group.backup = enabled.then(|| archive(old, report, due));
+    }
+    let archives: Vec<&ArchiveStatus> = status
+        .groups
+        .iter()
+        .filter_map(|one| one.backup.as_ref())
+        .collect();
+    status.backup = window(&archives);
+    let drills = drills || archives.iter().any(|one| one.last_drill_at.is_some());
+    for (type_, shown) in [(Type::Archiving, enabled), (Type::BackupVerified, drills)] {
+        let each = all
+            .iter()
+            .zip(&archives)
+            .map(|(inputs, archive)| condition(type_, inputs, archive));
+        let failed =
+            |one: &Wanted| matches!(one.reason, Reason::ArchivingFailed | Reason::DrillFailed);
+        match each
+            .min_by_key(|one| (one.status, !failed(one)))
+            .filter(|_| shown)
+        {
+            Some(worst) => conditions::set(&mut status.conditions, worst, cluster.generation, now),
+            None => conditions::unset(&mut status.conditions, type_),
+        }
+    }
+}
+
+/// The end of the window moves constantly, so on its own it is updated only when `due`.
+fn archive(old: ArchiveStatus, report: Option<&BackupStatus>, due: bool) -> ArchiveStatus {
+    let Some(report) = report else { return old };
+    // A new leader knows nothing until it has read the store.
+    let Some(window) = report.window else {
+        return ArchiveStatus {
+            error: report.error.clone().or(old.error),
+            ..old
+        };
+    };
+    let mut new = ArchiveStatus {
+        recoverable_from: Some(time(window.earliest_ms)),
+        recoverable_to: old.recoverable_to.clone(),
+        last_snapshot_at: report.last_snapshot.as_ref().map(|one| time(one.at_ms)),
+        last_drill_at: report.last_drill.as_ref().map(|one| time(one.at_ms)),
+        drill_error: report.last_drill.as_ref().and_then(|one| one.error.clone()),
+        error: report.error.clone(),
+    };
+    if due || new != old {
+        new.recoverable_to = Some(time(window.latest_ms));
+    }
+    new
+}
+
+/// The intersection of the groups' windows.
+fn window(archives: &[&ArchiveStatus]) -> Option<RecoverableWindow> {
+    let recoverable_from = archives
+        .iter()
+        .map(|one| &one.recoverable_from)
+        .max()?
+        .clone()?;
+    let recoverable_to = archives
+        .iter()
+        .map(|one| &one.recoverable_to)
+        .min()?
+        .clone()?;
+    (recoverable_from <= recoverable_to).then_some(RecoverableWindow {
+        recoverable_from,
+        recoverable_to,
+    })
+}
+
+fn condition(type_: Type, inputs: &Inputs<'_>, archive: &ArchiveStatus) -> Wanted {
+    let (reason, message) = if type_ == Type::Archiving {
+        match (&archive.error, &archive.last_snapshot_at) {
+            _ if hibernation::is_active(inputs.cluster, inputs.observed) => {
+                (Reason::Hibernated, "the cluster is hibernated")
+            }
+            (Some(error), _) => (Reason::ArchivingFailed, error.as_str()),
+            (None, None) => (
+                Reason::WaitingForSnapshot,
+                "the first snapshot is not complete yet",
+            ),
+            _ if inputs.view.is_none() => (Reason::NoLeader, "archiving needs a leader"),
+            (None, Some(_)) => (Reason::Archived, "snapshots and the log are being archived"),
+        }
+    } else {
+        match (&archive.drill_error, &archive.last_drill_at) {
+            (Some(error), _) => (Reason::DrillFailed, error.as_str()),
+            (None, None) => (Reason::WaitingForDrill, "no restore drill has finished yet"),
+            (None, Some(_)) => (
+                Reason::DrillPassed,
+                "the latest restore drill matched the state checksum",
+            ),
+        }
+    };
+    let status = matches!(reason, Reason::Archived | Reason::DrillPassed);
+    Wanted {
+        type_,
+        status,
+        reason,
+        message: if status {
+            message.to_owned()
+        } else {
+            inputs.cluster.qualify(message)
+        },
+    }
+}

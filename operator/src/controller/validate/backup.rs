@@ -1,0 +1,164 @@
+//! Validation of `spec.backup` and `spec.restore`. A malformed setting would stop a starting node.
+
+use croner::parser::{CronParser, Seconds, Year};
+use flower_api::{
+    backup::{Store, Target},
+    ids::{ClusterId, Revision},
+};
+use jiff::{Timestamp, tz::TimeZone};
+
+use super::{Refusal, refuse, seconds_within};
+use crate::{
+    conditions::Reason::BackupInvalid,
+    crd::{FlowerCluster, backup as spec},
+};
+
+/// A store as the node sees it, and the volume that it needs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Location {
+    pub store: Store,
+    /// Where the Secret or the claim is mounted.
+    pub directory: String,
+    pub secret: Option<String>,
+    pub claim: Option<String>,
+}
+
+/// Valid backup settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Backup {
+    pub(crate) location: Location,
+    pub(crate) schedule: String,
+    pub(crate) drill_schedule: Option<String>,
+    pub(crate) retention_seconds: i64,
+    pub(crate) interval_seconds: i64,
+}
+
+/// Valid restore settings.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restore {
+    pub(crate) location: Location,
+    pub(crate) source: Option<ClusterId>,
+    pub(crate) target: Target,
+}
+
+pub(super) fn backup(spec: &spec::Backup) -> Result<Backup, Refusal> {
+    Ok(Backup {
+        location: location("backup", &spec.store)?,
+        schedule: schedule("schedule", &spec.schedule)?,
+        drill_schedule: spec
+            .drill_schedule
+            .as_ref()
+            .map(|text| schedule("drillSchedule", text))
+            .transpose()?,
+        retention_seconds: seconds_within(
+            BackupInvalid,
+            "backup.retention",
+            &spec.retention,
+            ["1m", "87600h"],
+        )?,
+        interval_seconds: seconds_within(
+            BackupInvalid,
+            "backup.archiveInterval",
+            &spec.archive_interval,
+            ["1s", "1m"],
+        )?,
+    })
+}
+
+pub(super) fn restore(object: &FlowerCluster) -> Result<Option<Restore>, Refusal> {
+    let Some(spec) = &object.spec.restore else {
+        return Ok(None);
+    };
+    let restored = object
+        .status
+        .iter()
+        .flat_map(|status| &status.groups)
+        .any(|group| group.bootstrapped);
+    let target = match (&spec.time, spec.revision) {
+        (None, None) => Target::Latest,
+        (None, Some(revision)) if object.spec.groups == 1 || restored => {
+            Target::Revision(Revision(revision))
+        }
+        (Some(time), None) => Target::TimeMs(unix_ms(time)?),
+        _ => {
+            return refuse(
+                BackupInvalid,
+                "spec.restore.revision cannot be combined with a time or with several groups; use only spec.restore.time",
+            );
+        }
+    };
+    Ok(Some(Restore {
+        location: location("restore", &spec.store)?,
+        source: spec.cluster_id.clone().map(ClusterId),
+        target,
+    }))
+}
+
+fn unix_ms(time: &str) -> Result<u64, Refusal> {
+    match time.parse().map(Timestamp::as_millisecond) {
+        Ok(ms @ 0..) => Ok(ms.unsigned_abs()),
+        _ => refuse(
+            BackupInvalid,
+            format!(
+                "spec.restore.time is '{time}'; use a time with a zone, such as 2026-03-01T12:00:00Z"
+            ),
+        ),
+    }
+}
+
+fn location(field: &str, spec: &spec::Store) -> Result<Location, Refusal> {
+    let invalid = |why: &str| {
+        refuse(
+            BackupInvalid,
+            format!("spec.{field}.store is invalid: {why}"),
+        )
+    };
+    let directory = format!("/mnt/{field}");
+    let url = match (spec.url.strip_prefix("file:///"), &spec.claim_name) {
+        (Some(path), Some(_)) if spec.secret_name.is_none() && !path.contains("..") => {
+            format!("file://{directory}/{path}")
+        }
+        (None, None) => spec.url.clone(),
+        _ => {
+            return invalid(
+                "use claimName only together with a file:///PATH URL, without '..' or secretName",
+            );
+        }
+    };
+    let store = Store {
+        url,
+        endpoint: spec.endpoint.clone(),
+        region: spec.region.clone(),
+        credentials_dir: spec.secret_name.as_ref().map(|_| directory.clone()),
+        workload_identity: spec.workload_identity,
+    };
+    if let Err(why) = store.check() {
+        return invalid(why);
+    }
+    Ok(Location {
+        store,
+        directory,
+        secret: spec.secret_name.clone(),
+        claim: spec.claim_name.clone(),
+    })
+}
+
+fn schedule(field: &str, text: &str) -> Result<String, Refusal> {
+    let parser = CronParser::builder()
+        .seconds(Seconds::Disallowed)
+        .year(Year::Disallowed)
+        .build();
+    let epoch = Timestamp::UNIX_EPOCH.to_zoned(TimeZone::UTC);
+    match parser
+        .parse(text)
+        .and_then(|cron| cron.find_next_occurrence(&epoch, false))
+    {
+        Ok(_) => Ok(text.to_owned()),
+        Err(why) => refuse(
+            BackupInvalid,
+            format!(
+                "spec.backup.{field} '{text}' is invalid ({why}); use 'minute hour day month weekday', as in '0 2 * * *'"
+            ),
+        ),
+    }
+}

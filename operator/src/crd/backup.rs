@@ -1,0 +1,214 @@
+//! Spec and status fields for backups and restores, and the FlowerBackup resource. Times are in
+//! RFC 3339 format.
+
+use flower_api::ids::{ClusterId, GroupId};
+use kube::{CustomResource, KubeSchema};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::pod::{OBJECT_NAME_MESSAGE, OBJECT_NAME_RULE};
+
+/// The location of an archive.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Store {
+    /// `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///PATH`
+    /// within `claimName`.
+    #[schemars(length(min = 1, max = 1024))]
+    pub url: String,
+    /// URL that replaces the provider's public endpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 1024))]
+    pub endpoint: Option<String>,
+    /// S3 region; us-east-1 when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub region: Option<String>,
+    /// A Secret with the credentials for the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
+    pub secret_name: Option<String>,
+    /// Allows credentials from the pod's environment and the cloud's metadata service.
+    #[serde(default)]
+    pub workload_identity: bool,
+    /// For a `file://` URL, a claim that all pods can mount.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
+    pub claim_name: Option<String>,
+}
+
+/// Backup settings.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Backup {
+    /// Where backups are written. Several clusters may share a location.
+    pub store: Store,
+    /// Cron schedule of snapshots, in UTC.
+    #[serde(default = "Backup::default_schedule")]
+    #[schemars(length(max = 128))]
+    pub schedule: String,
+    /// Cron schedule of restore drills, in UTC. Disabled when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 128))]
+    pub drill_schedule: Option<String>,
+    /// How far back a restore can go, from 1m to 87600h.
+    #[serde(default = "Backup::default_retention")]
+    #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
+    pub retention: String,
+    /// Time between log uploads, from 1s to 1m.
+    #[serde(default = "Backup::default_archive_interval")]
+    #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
+    pub archive_interval: String,
+}
+
+impl Backup {
+    fn default_schedule() -> String {
+        "0 2 * * *".to_owned()
+    }
+    fn default_retention() -> String {
+        "168h".to_owned()
+    }
+    fn default_archive_interval() -> String {
+        "2s".to_owned()
+    }
+}
+
+/// The backup that a new cluster starts from.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("!(has(self.time) && has(self.revision))")
+    .message("set at most one of restore.time and restore.revision"))]
+pub struct Restore {
+    /// Where the backup is. It is only read.
+    pub store: Store,
+    /// `status.clusterId` of the source. Required if the location holds several clusters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub cluster_id: Option<String>,
+    /// Restores the last state at or before this RFC 3339 time, instead of the latest.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub time: Option<String>,
+    /// Restores the last state at or before this revision. Requires a single group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<i64>", range(min = 0))]
+    pub revision: Option<u64>,
+}
+
+/// The times to which all groups can be restored.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoverableWindow {
+    /// Earliest time.
+    pub recoverable_from: String,
+    /// Latest time, updated about once a minute.
+    pub recoverable_to: String,
+}
+
+/// One group's archive.
+#[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveStatus {
+    /// Earliest time that can be restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recoverable_from: Option<String>,
+    /// Latest time that can be restored, updated about once a minute.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recoverable_to: Option<String>,
+    /// Time of the newest snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_snapshot_at: Option<String>,
+    /// Time of the latest restore drill.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_drill_at: Option<String>,
+    /// Why that drill failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub drill_error: Option<String>,
+    /// Why archiving is failing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+}
+
+/// A request for a snapshot of every group.
+#[derive(CustomResource, KubeSchema, Serialize, Deserialize, Debug, Clone, PartialEq)]
+#[kube(
+    group = "flowerdb.dev",
+    version = "v1alpha1",
+    kind = "FlowerBackup",
+    namespaced,
+    status = "FlowerBackupStatus",
+    doc = "An on-demand snapshot of a FlowerCluster, written to the store in its spec.backup.",
+    printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.clusterName"),
+    printcolumn(name = "Phase", type_ = "string", json_path = ".status.phase"),
+    printcolumn(name = "Message", type_ = "string", json_path = ".status.message"),
+    printcolumn(
+        name = "Age",
+        type_ = "date",
+        json_path = ".metadata.creationTimestamp"
+    )
+)]
+#[serde(rename_all = "camelCase")]
+#[allow(clippy::duplicated_attributes, reason = "columns share a type")]
+pub struct FlowerBackupSpec {
+    /// A FlowerCluster in the same namespace.
+    #[schemars(length(max = 40), regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
+    #[x_kube(validation = Rule::new("self == oldSelf").message("clusterName cannot change; create another FlowerBackup"))]
+    pub cluster_name: String,
+}
+
+/// The phase of a FlowerBackup.
+#[derive(Serialize, Deserialize, Debug, Clone, Copy, Default, PartialEq, Eq, JsonSchema)]
+pub enum BackupPhase {
+    /// Waiting for the cluster.
+    #[default]
+    Pending,
+    /// Snapshots are being uploaded.
+    Running,
+    /// Every group's snapshot is in the store.
+    Completed,
+    /// It failed and is not retried.
+    Failed,
+}
+
+/// Progress and result of a FlowerBackup.
+#[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FlowerBackupStatus {
+    /// Pending, Running, Completed or Failed.
+    #[serde(default)]
+    pub phase: BackupPhase,
+    /// Progress, or the reason for waiting or failing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    /// The value for `spec.restore.clusterId`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<ClusterId>,
+    /// When the first upload started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<String>,
+    /// When the backup completed or failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub completed_at: Option<String>,
+    /// The finished snapshots.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<GroupSnapshot>,
+}
+
+/// One group's snapshot.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct GroupSnapshot {
+    /// Group number.
+    #[schemars(with = "i32", range(min = 0))]
+    pub group: GroupId,
+    /// When its state was current.
+    pub time: String,
+    /// Its revision.
+    #[schemars(with = "i64", range(min = 0))]
+    pub revision: u64,
+    /// Compressed size.
+    #[schemars(with = "i64", range(min = 0))]
+    pub bytes: u64,
+}

@@ -1,0 +1,33 @@
+//! `spec.networkPolicy`. The cluster test of the same name checks enforcement.
+
+use serde_json::json;
+
+use super::support::world::World;
+
+const POLICY: &str = "networking.k8s.io/v1/namespaces/shop/networkpolicies/orders";
+
+#[tokio::test]
+async fn an_empty_list_admits_nobody_and_the_policy_follows_the_spec() {
+    let mut world = World::formed(json!({ "networkPolicy": { "clients": [] } })).await;
+    let policy = world.api.get(POLICY).expect("the policy");
+    let rules = policy["spec"]["ingress"].as_array().expect("rules");
+    assert_eq!(rules.len(), 2);
+    assert!(
+        rules
+            .iter()
+            .all(|rule| rule["from"][0]["podSelector"]["matchLabels"].is_object())
+    );
+    world.edit(|spec| spec["networkPolicy"] = json!(null));
+    world.settle().await;
+    assert_eq!(world.api.get(POLICY), None);
+}
+
+#[tokio::test]
+async fn a_users_policy_of_the_same_name_is_left_alone() {
+    let mut world = World::new(json!({}));
+    world
+        .api
+        .put(POLICY, json!({ "metadata": { "name": "orders" } }));
+    world.settle().await;
+    assert!(world.is("Ready") && world.api.get(POLICY).is_some());
+}

@@ -1,0 +1,251 @@
+//! `spec.tls`, with real certificates. Pods load the Secret at different times, and after every
+//! pass each pair of them must still be able to connect.
+
+use std::collections::BTreeMap;
+
+use flower_api::tls::{Mode, TlsStatus};
+use flower_operator::{
+    controller::{observed::PodView, pass::End},
+    crd::security::TlsMode,
+    pki::{
+        Identity, Pair, Pki,
+        authority::{Authority, Policy},
+        verify,
+    },
+};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::ByteString;
+use serde_json::{Value, json};
+
+use super::support::world::{World, pod};
+
+const SECRET: &str = "v1/namespaces/shop/secrets/orders-pki";
+const NAMES: [&str; 2] = ["orders.shop.svc", "*.orders-g0-peers.shop.svc"];
+const POLICY: Policy = Policy {
+    lifetime_seconds: 90 * 86_400,
+    overlap_seconds: 30 * 86_400,
+    rotation: None,
+};
+
+/// Days from the world's clock.
+fn day(days: i64) -> Timestamp {
+    Timestamp::constant(1_800_000_000, 0) + SignedDuration::from_hours(24 * days)
+}
+
+fn issue(names: &[&str], at: Timestamp) -> Identity {
+    let names: Vec<String> = names.iter().map(ToString::to_string).collect();
+    Authority::new(&POLICY, at)
+        .unwrap()
+        .identity(&Pair::default(), &names, &POLICY, at)
+        .unwrap()
+}
+
+struct Pods {
+    world: World,
+    loaded: BTreeMap<u32, Option<Pki>>,
+}
+
+impl Pods {
+    async fn start(spec: Value) -> Self {
+        let mut pods = Self {
+            world: World::new(spec),
+            loaded: BTreeMap::new(),
+        };
+        pods.settle().await;
+        pods
+    }
+
+    fn pki(&self) -> Pki {
+        Pki::read(&serde_json::from_value(self.world.api.get(SECRET).unwrap()).unwrap()).unwrap()
+    }
+
+    fn mode(&self) -> Option<TlsMode> {
+        Some(self.world.status().tls?.mode)
+    }
+
+    async fn change(&mut self, tls: Value) {
+        self.world.edit(|spec| spec["tls"] = tls);
+        self.settle().await;
+    }
+
+    async fn settle(&mut self) {
+        for round in 0..200 {
+            self.world.restart_operator();
+            if self.world.pass().await == End::Settled {
+                return;
+            }
+            self.world.turn();
+            (0..3).for_each(|ordinal| self.load(ordinal, round % 5 == ordinal));
+            self.assert_connected();
+        }
+        panic!("not settled: {:#?}", self.world.status());
+    }
+
+    /// A pod loads the files when it starts and when the kubelet refreshes them.
+    fn load(&mut self, ordinal: u32, refreshed: bool) {
+        let object = serde_json::from_value(self.world.api.get(&pod(ordinal)).unwrap()).unwrap();
+        if !PodView::of(&object).tls {
+            self.loaded.insert(ordinal, None);
+        } else if refreshed || self.world.node(ordinal, |node| node.tls.is_none()) {
+            let (mode, certificate_sha256, ca_sha256) = self.pki().fingerprint();
+            let status = TlsStatus {
+                mode,
+                certificate_sha256,
+                ca_sha256,
+                expires_at_ms: 0,
+                ca_expires_at_ms: 0,
+                handshake_failures: 0,
+                error: None,
+            };
+            self.world.node(ordinal, |node| node.tls = Some(status));
+            self.loaded.insert(ordinal, Some(self.pki()));
+        }
+    }
+
+    fn assert_connected(&self) {
+        let mode = |files: &Option<Pki>| files.as_ref().map(|pki| pki.fingerprint().0);
+        for from in self.loaded.values() {
+            for to in self.loaded.values().filter(|to| *to != from) {
+                if mode(from) < Some(Mode::Dial) {
+                    assert!(mode(to) < Some(Mode::Require));
+                    continue;
+                }
+                let (from, to) = (
+                    &from.as_ref().unwrap().identity,
+                    &to.as_ref().expect("TLS").identity,
+                );
+                verify::chain(&to.leaf, &from.ca_bundle, day(0)).unwrap();
+                verify::chain(&from.leaf, &to.ca_bundle, day(0)).unwrap();
+            }
+        }
+    }
+
+    fn provide(&self, identity: &Identity) {
+        let bytes = |text: &str| ByteString(text.into());
+        let data = json!({
+            "tls.crt": bytes(&identity.leaf.certificate),
+            "tls.key": bytes(&identity.leaf.key),
+            "ca.crt": bytes(&identity.ca_bundle),
+        });
+        self.world.api.put(
+            "v1/namespaces/shop/secrets/mine",
+            json!({ "metadata": { "name": "mine" }, "data": data }),
+        );
+    }
+}
+
+#[tokio::test]
+async fn tls_is_switched_on_and_off_in_compatible_stages() {
+    let mut pods = Pods::start(json!({})).await;
+    let template = |pods: &Pods| pods.world.api.get(&pod(0)).unwrap()["spec"].take();
+    let plain = template(&pods);
+    for _ in 0..2 {
+        pods.change(json!({ "allowPlaintextClients": true })).await;
+        assert_eq!(pods.mode(), Some(TlsMode::Require));
+        let uids = pods.world.uids("pods");
+        pods.change(json!({})).await;
+        assert_eq!(
+            (pods.mode(), pods.world.uids("pods")),
+            (Some(TlsMode::RequireAll), uids)
+        );
+        pods.change(Value::Null).await;
+        assert_eq!((pods.mode(), &template(&pods)), (None, &plain));
+    }
+}
+
+#[tokio::test]
+async fn a_new_cluster_never_starts_in_plaintext() {
+    let mut world = World::new(json!({ "tls": {} }));
+    world.run(1).await;
+    assert_eq!(world.status().tls.unwrap().mode, TlsMode::RequireAll);
+    let mut world = World::new(json!({ "tls": { "secretName": "mine" } }));
+    world.unschedulable = vec![0, 1, 2];
+    world.run(3).await;
+    world.assert_holds("Secret mine cannot be used for TLS: it does not exist");
+    assert!(
+        world
+            .api
+            .get(&pod(0))
+            .unwrap()
+            .to_string()
+            .contains("orders-pki")
+    );
+}
+
+#[tokio::test]
+async fn a_new_ca_is_published_before_it_is_used() {
+    let mut pods = Pods::start(json!({ "tls": {} })).await;
+    let (old, uids) = (pods.pki().identity, pods.world.uids("pods"));
+    pods.world.edit_all(|object| {
+        object["metadata"]["annotations"] = json!({ "flowerdb.dev/rotate-ca": "1" })
+    });
+    pods.settle().await;
+    assert_eq!(pods.pki().identity.leaf, old.leaf);
+    let published = pods.world.status().tls.unwrap().ca_bundle;
+    pods.change(json!({ "caOverlap": "0s" })).await;
+    let new = pods.pki().identity;
+    verify::chain(&new.leaf, &published, day(0)).unwrap();
+    assert!(verify::chain(&old.leaf, &new.ca_bundle, day(0)).is_err());
+    assert_eq!(pods.world.uids("pods"), uids);
+}
+
+#[tokio::test]
+async fn a_new_group_gets_its_names_while_a_pod_is_down() {
+    let mut pods = Pods::start(json!({ "tls": {} })).await;
+    pods.world.node(2, |node| node.up = false);
+    pods.world.add_group();
+    pods.world.pass().await;
+    let name = "orders-g1-0.orders-g1-peers.shop.svc".to_owned();
+    verify::identity(&pods.pki().identity, &[name], day(0)).unwrap();
+}
+
+#[tokio::test]
+async fn a_provided_secret_is_checked_and_its_ca_can_change_at_once() {
+    let mut pods = Pods::start(json!({ "tls": {} })).await;
+    let [first, good] = [(); 2].map(|()| issue(&NAMES, day(0)));
+    for identity in [&first, &good] {
+        pods.provide(identity);
+        pods.change(json!({ "secretName": "mine" })).await;
+        assert_eq!(pods.pki().identity, *identity);
+    }
+    let (mut foreign, mut mismatched) = (good.clone(), good.clone());
+    (foreign.ca_bundle, mismatched.leaf.key) = (first.ca_bundle, first.leaf.key);
+    for (bad, says) in [
+        (issue(&NAMES, day(-91)), "expired at"),
+        (issue(&NAMES[..1], day(0)), "name orders-g0-0."),
+        (foreign, "UnknownIssuer"),
+        (mismatched, "does not match"),
+        (Identity::default(), "no PEM certificate"),
+    ] {
+        pods.provide(&bad);
+        pods.world.pass().await;
+        pods.world.assert_holds(says);
+        assert!(pods.world.is("Available") && pods.pki().identity == good);
+    }
+}
+
+#[test]
+fn certificates_stay_valid_for_twenty_years_for_a_client_with_an_older_bundle() {
+    let mut authority = Authority::new(&POLICY, day(0)).unwrap();
+    let mut history = vec![Identity::default()];
+    for days in (0..7_300).step_by(10) {
+        let (current, now) = (history.last().unwrap(), day(days));
+        authority = authority.rotated(&POLICY, now).unwrap();
+        let wanted = authority
+            .identity(&current.leaf, &NAMES.map(Into::into), &POLICY, now)
+            .unwrap();
+        history.push(current.toward(&wanted, true, now));
+        let client = &history[history.len().saturating_sub(3).max(1)];
+        verify::chain(
+            &history.last().unwrap().leaf,
+            &client.ca_bundle,
+            day(days + 15),
+        )
+        .unwrap();
+    }
+    history.dedup_by(|a, b| a.leaf == b.leaf);
+    assert!(history.len() < 130, "{} renewals", history.len());
+    history.retain(|one| one.ca_bundle.matches("BEGIN").count() == 1);
+    history.dedup_by(|a, b| a.ca_bundle == b.ca_bundle);
+    assert_eq!(history.len(), 3);
+}
