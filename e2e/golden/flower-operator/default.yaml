@@ -2189,6 +2189,724 @@ data:
          "mode": "multi"
         }
        }
+      },
+      {
+       "id": 42,
+       "type": "row",
+       "title": "Groups and partitions",
+       "gridPos": {
+        "x": 0,
+        "y": 90,
+        "w": 24,
+        "h": 1
+       },
+       "collapsed": false,
+       "panels": []
+      },
+      {
+       "id": 43,
+       "type": "timeseries",
+       "title": "Calls by group",
+       "description": "Queries and mutations that each group serves.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 91,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (flower_group) (rate(flower_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
+         "legendFormat": "g{{flower_group}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 44,
+       "type": "timeseries",
+       "title": "Proxied requests",
+       "description": "Requests that a pod passed on to another group.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 91,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (flower_group) (rate(flower_proxied_requests_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
+         "legendFormat": "g{{flower_group}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 45,
+       "type": "timeseries",
+       "title": "Quorum margin by group",
+       "description": "Voters that can fail without losing the quorum; -1 if it is lost.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 91,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (flower_group) (flower_operator_group_quorum_margin{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         }
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 46,
+       "type": "timeseries",
+       "title": "Partitions",
+       "description": "Named partitions in each group.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 99,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (flower_group) (flower_partitions{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 47,
+       "type": "timeseries",
+       "title": "Partition deployments",
+       "description": "Partitions that are switching to the current application, or rejected it.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 99,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (flower_group) (flower_partitions_deploying{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} deploying",
+         "refId": "A"
+        },
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (flower_group) (flower_partitions_failed{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} failed",
+         "refId": "B"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 48,
+       "type": "timeseries",
+       "title": "Stored data by group",
+       "description": "Key and value bytes on the largest replica.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 99,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (flower_group) (flower_stored_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "bytes",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 49,
+       "type": "row",
+       "title": "Backups and TLS",
+       "gridPos": {
+        "x": 0,
+        "y": 107,
+        "w": 24,
+        "h": 1
+       },
+       "collapsed": false,
+       "panels": []
+      },
+      {
+       "id": 50,
+       "type": "timeseries",
+       "title": "Unarchived writes",
+       "description": "Age of the oldest write that cannot be restored yet. Needs spec.backup.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 108,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (flower_group) (flower_backup_unarchived_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 51,
+       "type": "timeseries",
+       "title": "Backup age",
+       "description": "Time since the last snapshot, the last drill, and the start of the recoverable window.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 108,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (flower_group) (time() - flower_backup_last_snapshot_timestamp_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} snapshot",
+         "refId": "A"
+        },
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (flower_group) (time() - flower_backup_last_drill_timestamp_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} drill",
+         "refId": "B"
+        },
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (flower_group) (time() - flower_backup_window_start_timestamp_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} window",
+         "refId": "C"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 52,
+       "type": "timeseries",
+       "title": "Backup uploads",
+       "description": "Compressed bytes sent to the backup store.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 108,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (flower_group) (rate(flower_backup_uploaded_bytes_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
+         "legendFormat": "g{{flower_group}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "Bps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 53,
+       "type": "timeseries",
+       "title": "Backup failures",
+       "description": "1 while archiving fails, or if the last restore drill failed.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 116,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (flower_group) (flower_backup_failing{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} archiving",
+         "refId": "A"
+        },
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (flower_group) (flower_backup_drill_failed{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "g{{flower_group}} drill",
+         "refId": "B"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 54,
+       "type": "timeseries",
+       "title": "Certificate lifetime",
+       "description": "Time until the loaded certificate expires. Needs spec.tls.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 116,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "min by (pod) (flower_tls_certificate_expiry_timestamp_seconds{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"} - time())",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 55,
+       "type": "timeseries",
+       "title": "TLS failures",
+       "description": "Failed handshakes, and pods that rejected their TLS files.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 116,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum(increase(flower_tls_handshake_failures_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
+         "legendFormat": "handshakes",
+         "refId": "A"
+        },
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum(flower_tls_reload_failing{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "pods with rejected files",
+         "refId": "B"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "bottom",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ]
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
       }
      ]
     }
