@@ -25,6 +25,8 @@ ENTRYPOINT ["/usr/bin/flower-operator"]
 
 FROM runtime AS flower
 LABEL org.opencontainers.image.title="Flower"
+# The public CAs, for backup stores behind HTTPS.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/flower /usr/bin/flower
 EXPOSE 7700 7701 7702
 ENTRYPOINT ["/usr/bin/flower"]

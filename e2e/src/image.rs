@@ -16,6 +16,9 @@ use crate::run::run;
 /// Who the programs run as: nobody that any host knows.
 const USER: &str = "65532:65532";
 
+/// The public CAs, for backup stores behind HTTPS.
+const ROOT_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
+
 /// An image of the workspace: its name, the package and the binary in it.
 struct Wanted {
     name: &'static str,
@@ -89,6 +92,9 @@ async fn build(wanted: &Wanted, binary: &Path, flavor: Flavor) -> Result<()> {
     );
     base.text("etc/group", "root:x:0:\nflower:x:65532:\n");
     base.text("etc/nsswitch.conf", "hosts: files dns\n");
+    let roots = std::fs::read(ROOT_CAS)
+        .with_context(|| format!("cannot read {ROOT_CAS}; install ca-certificates"))?;
+    base.file(ROOT_CAS, roots, 0o644);
     base.folder("tmp", 0o1777);
     for library in libraries(binary).await? {
         let content =
