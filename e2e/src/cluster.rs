@@ -26,7 +26,8 @@ fn resource(kind: &str) -> ApiResource {
     let (group, version) = match kind {
         "StatefulSet" | "Deployment" | "ControllerRevision" | "ReplicaSet" => ("apps", "v1"),
         "PodDisruptionBudget" => ("policy", "v1"),
-        "FlowerCluster" => ("flowerdb.dev", "v1alpha1"),
+        "NetworkPolicy" => ("networking.k8s.io", "v1"),
+        "FlowerCluster" | "FlowerBackup" => ("flowerdb.dev", "v1alpha1"),
         "PodMonitor" | "PrometheusRule" => ("monitoring.coreos.com", "v1"),
         "Lease" => ("coordination.k8s.io", "v1"),
         "ClusterRole" | "ClusterRoleBinding" | "Role" | "RoleBinding" => {

@@ -114,6 +114,31 @@ impl Flower {
         .await
     }
 
+    /// Waits until the status has a value at a JSON pointer that contains `text`, and returns it.
+    pub async fn shows(&self, pointer: &str, text: &str) -> Result<String> {
+        wait_for(
+            &format!("status{pointer} contains '{text}'"),
+            Duration::from_secs(240),
+            || async {
+                let object = self.object().await?;
+                let found = object["status"].pointer(pointer).context("it is absent")?;
+                let found = found.as_str().map_or_else(|| found.to_string(), Into::into);
+                ensure!(found.contains(text), "it is {found}");
+                Ok(found)
+            },
+        )
+        .await
+    }
+
+    /// A pod's IP address.
+    pub async fn address(&self, pod: &str) -> Result<String> {
+        let pod = self.scene.get("Pod", pod).await?;
+        Ok(pod["status"]["podIP"]
+            .as_str()
+            .context("the pod has no address")?
+            .to_owned())
+    }
+
     /// The StatefulSet's name.
     pub fn set(&self) -> String {
         format!("{}-g0", self.name)

@@ -29,9 +29,11 @@ mod programs;
 mod progress;
 mod report;
 mod run;
+mod s3;
 mod status;
 mod steady;
 mod suite;
+mod tenant;
 mod tests;
 mod workload;
 

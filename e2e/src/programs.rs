@@ -55,6 +55,14 @@ const MODULES: &[Module] = &[
         pinned: Some("helm.sh/helm/v3"),
         programs: &[("helm", "helm.sh/helm/v3/cmd/helm")],
     },
+    Module {
+        folder: "kube-router",
+        pinned: Some("github.com/cloudnativelabs/kube-router/v2"),
+        programs: &[(
+            "kube-router",
+            "github.com/cloudnativelabs/kube-router/v2/cmd/kube-router",
+        )],
+    },
 ];
 
 /// Where a program is, or will be once it is built.
@@ -75,9 +83,9 @@ pub fn path(program: &str) -> Result<PathBuf> {
         .join(program))
 }
 
-/// Builds every program that is missing.
+/// Builds the missing programs, except the firewall, which only one test needs.
 pub async fn build_missing() -> Result<()> {
-    build_if(|_| true).await
+    build_if(|program| program != "kube-router").await
 }
 
 /// Builds the missing programs that `wanted` accepts.

@@ -86,7 +86,12 @@ impl Steady {
     }
 
     /// Stops, and fails when a call failed or a second had too few calls of a kind.
-    pub async fn finish(mut self) -> Result<String> {
+    pub async fn finish(self) -> Result<String> {
+        self.finish_with(LEAST).await
+    }
+
+    /// Like [`Steady::finish`], with another minimum of calls per second.
+    pub async fn finish_with(mut self, least: usize) -> Result<String> {
         let seconds = self.begun.elapsed().as_secs();
         self.stop.store(true, Ordering::Relaxed);
         while let Some(done) = self.tasks.join_next().await {
@@ -104,7 +109,7 @@ impl Steady {
             for second in 1..seconds.saturating_sub(1) {
                 let count = by_second.get(&second).copied().unwrap_or(0);
                 ensure!(
-                    count >= LEAST,
+                    count >= least,
                     "only {count} calls ({kind}) in second {second} of {seconds}"
                 );
                 fewest = fewest.min(count);

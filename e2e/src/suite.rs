@@ -189,7 +189,9 @@ async fn one(paths: &Paths, test: &tests::Test) -> Result<String> {
             crate::progress::seconds(TEST_LIMIT)
         )),
     };
-    if let Err(error) = &result {
+    if let Err(error) = &result
+        && !error.is::<tests::Unavailable>()
+    {
         match collect::collect(&scene, test.name, error).await {
             Ok(folder) => note(&format!("diagnostics: {}", folder.display())),
             Err(why) => note(&format!("cannot write the diagnostics: {why:#}")),
@@ -217,6 +219,7 @@ async fn timed(name: &str, work: impl Future<Output = Result<String>>) -> Row {
     let seconds = begun.elapsed().as_secs_f64();
     let (outcome, saw) = match result {
         Ok(saw) => (Outcome::Passed, saw),
+        Err(error) if error.is::<tests::Unavailable>() => (Outcome::Skipped, error.to_string()),
         Err(error) => (Outcome::Failed, format!("{error:#}")),
     };
     if !saw.is_empty() {

@@ -54,6 +54,7 @@ pub struct Answer {
 #[derive(Clone)]
 pub struct Caller {
     base: String,
+    partition: String,
     token: String,
     http: HttpClient,
 }
@@ -84,9 +85,18 @@ impl Caller {
         );
         Ok(Self {
             base,
+            partition: "_".to_owned(),
             token: flower.token("client").await?,
             http,
         })
+    }
+
+    /// The same client for a named partition.
+    pub fn within(self, partition: &str) -> Self {
+        Self {
+            partition: partition.to_owned(),
+            ..self
+        }
     }
 
     /// Sends one request once.
@@ -125,7 +135,7 @@ impl Caller {
 
     /// Sends one mutation once, within the limit of a try.
     pub async fn mutate(&self, name: &str, key: &str, args: &Value) -> Result<Answer> {
-        let path = format!("/v1/p/_/m/{name}");
+        let path = format!("/v1/p/{}/m/{name}", self.partition);
         tokio::time::timeout(
             TRY,
             self.send(&path, &[(header::IDEMPOTENCY_KEY, key)], args),
@@ -141,7 +151,7 @@ impl Caller {
 
     /// The same, with all that the answer says.
     pub async fn read(&self, name: &str, class: &str, args: &Value) -> Result<Answer> {
-        let path = format!("/v1/p/_/q/{name}");
+        let path = format!("/v1/p/{}/q/{name}", self.partition);
         let answer = tokio::time::timeout(TRY, self.send(&path, &[(header::READ, class)], args))
             .await
             .context("no answer")??;
@@ -180,7 +190,11 @@ struct Shared {
 impl Workload {
     /// Starts writers; every eighth acknowledged call is sent once more with its key.
     pub async fn start(flower: &Flower, clients: usize, pause: Duration) -> Result<Self> {
-        let caller = Caller::of(flower).await?;
+        Ok(Self::through(Caller::of(flower).await?, clients, pause))
+    }
+
+    /// Like [`Workload::start`], with a given client.
+    pub fn through(caller: Caller, clients: usize, pause: Duration) -> Self {
         let mut workload = Self {
             caller: caller.clone(),
             clients,
@@ -217,7 +231,7 @@ impl Workload {
                 }
             });
         }
-        Ok(workload)
+        workload
     }
 
     /// Calls that wait for an answer now.

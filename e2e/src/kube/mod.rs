@@ -14,6 +14,7 @@ pub mod controllers;
 pub mod coredns;
 pub mod etcd;
 pub mod failure;
+pub mod firewall;
 pub mod kubelet;
 pub mod network;
 pub mod pki;
@@ -79,6 +80,7 @@ pub async fn mend(paths: &Paths) -> Result<()> {
         )
         .await;
     }
+    firewall::down(paths).await?;
     up(paths).await?;
     for node in Node::ALL {
         kubectl(paths, &["uncordon", &node.name()]).await?;

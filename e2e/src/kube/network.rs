@@ -41,17 +41,29 @@ pub async fn up(paths: &Paths) -> Result<()> {
         &["route", "replace", SERVICES, "dev", BRIDGE, "src", GATEWAY],
     )
     .await?;
-    if run("iptables", &["-w", "-n", "-L", CHAIN]).await.is_err() {
-        run("iptables", &["-w", "-N", CHAIN]).await?;
+    isolate("filter").await
+}
+
+/// Drops, in an iptables table, everything that is forwarded between the bridge and elsewhere.
+pub async fn isolate(table: &str) -> Result<()> {
+    if run("iptables", &["-w", "-t", table, "-n", "-L", CHAIN])
+        .await
+        .is_err()
+    {
+        run("iptables", &["-w", "-t", table, "-N", CHAIN]).await?;
     }
     for (chain, rule) in [
         (CHAIN, vec!["-i", BRIDGE, "!", "-o", BRIDGE, "-j", "DROP"]),
         (CHAIN, vec!["!", "-i", BRIDGE, "-o", BRIDGE, "-j", "DROP"]),
         ("FORWARD", vec!["-j", CHAIN]),
     ] {
-        let check = [vec!["-w", "-C", chain], rule.clone()].concat();
+        let check = [vec!["-w", "-t", table, "-C", chain], rule.clone()].concat();
         if run("iptables", &check).await.is_err() {
-            run("iptables", &[vec!["-w", "-I", chain], rule].concat()).await?;
+            run(
+                "iptables",
+                &[vec!["-w", "-t", table, "-I", chain], rule].concat(),
+            )
+            .await?;
         }
     }
     Ok(())
@@ -88,8 +100,9 @@ fn settings(paths: &Paths) -> Result<()> {
 
 /// Removes the bridge with its route, every rule and chain of Kubernetes, CNI and ours, and restores the settings.
 pub async fn down(paths: &Paths) -> Result<()> {
+    super::firewall::down(paths).await?;
     for family in ["iptables", "ip6tables"] {
-        remove_rules(family).await?;
+        remove_rules(family, is_ours).await?;
     }
     if run("ip", &["link", "show", BRIDGE]).await.is_ok() {
         run("ip", &["link", "delete", BRIDGE]).await?;
@@ -123,12 +136,12 @@ pub fn is_ours(chain: &str) -> bool {
         .any(|prefix| chain.starts_with(prefix))
 }
 
-/// Removes our chains and every rule that jumps to one.
-async fn remove_rules(family: &str) -> Result<()> {
+/// Removes the selected chains and every rule that jumps to one.
+pub async fn remove_rules(family: &str, is_ours: fn(&str) -> bool) -> Result<()> {
     let Ok(saved) = run(format!("{family}-save"), &[] as &[&str]).await else {
         return Ok(());
     };
-    let edit = removal(&saved);
+    let edit = removal(&saved, is_ours);
     if !edit.is_empty() {
         run_with_input(format!("{family}-restore"), &["-w", "--noflush"], &edit).await?;
     }
@@ -136,7 +149,7 @@ async fn remove_rules(family: &str) -> Result<()> {
 }
 
 /// The edit, in the language of iptables-restore, that takes our part out of a saved rule set.
-fn removal(saved: &str) -> String {
+fn removal(saved: &str, is_ours: fn(&str) -> bool) -> String {
     let mut edit = String::new();
     let (mut table, mut rules, mut flushes, mut deletions) =
         (String::new(), String::new(), String::new(), String::new());
@@ -179,7 +192,7 @@ mod tests {
                      -A INPUT -j MINE\n-A FORWARD -m comment --comment \"kubernetes rules\" -j KUBE-FORWARD\n\
                      -A KUBE-FORWARD -j ACCEPT\nCOMMIT\n*nat\n:OUTPUT ACCEPT [0:0]\nCOMMIT\n";
         assert_eq!(
-            removal(saved),
+            removal(saved, super::is_ours),
             "*filter\n:KUBE-FORWARD - [0:0]\n-D FORWARD -m comment --comment \"kubernetes rules\" -j KUBE-FORWARD\n\
              -X KUBE-FORWARD\nCOMMIT\n"
         );

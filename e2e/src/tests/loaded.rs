@@ -1,6 +1,7 @@
 //! `flower-load` against a cluster: the clients and checkers of the simulation, over real sockets,
 //! while leaders are killed and stopped. Other tests let it run beside their faults.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -12,7 +13,7 @@ use tokio::process::{Child, Command};
 
 use super::Test;
 use crate::cluster::Scene;
-use crate::flower::Flower;
+use crate::flower::{Flower, LEDGER};
 use crate::paths::target;
 use crate::progress::{note, wait_for};
 use crate::run::{last_lines, run as command};
@@ -35,10 +36,24 @@ const MORE: u64 = 10;
 /// Longer than a leader is believed without a word.
 const STOPPED: Duration = Duration::from_secs(8);
 
+/// The ledger, in a form that can be appended to the load generator's application.
+pub fn ledger() -> &'static str {
+    LEDGER
+        .split_once("\"@flower/sdk\";")
+        .map_or(LEDGER, |(_, rest)| rest)
+}
+
+/// The load generator's application, followed by `source`.
+pub async fn app(source: &str) -> Result<String> {
+    Ok(command(target().join("debug/flower-load"), &["app"]).await? + source)
+}
+
 /// `flower-load` at work on a cluster.
 pub struct Load {
     program: Child,
     caller: Caller,
+    /// The clients use TLS, which `caller` does not support.
+    encrypted: bool,
 }
 
 impl Load {
@@ -59,14 +74,26 @@ impl Load {
         spec: Value,
         source: &str,
     ) -> Result<Self> {
-        let program = target().join("debug/flower-load");
-        let app = command(&program, &["app"]).await? + source;
+        let app = app(source).await?;
         flower.apply_app(&app, spec).await?;
         flower.ready(Duration::from_secs(180)).await?;
-        let url = format!("http://{}:{}", flower.service().await?, ports::CLIENT);
-        let program = Command::new(program)
+        Self::attach(flower, clients, None).await
+    }
+
+    /// Starts the clients on a cluster that already runs their application, over TLS with `ca_file`.
+    pub async fn attach(flower: &Flower, clients: u32, ca_file: Option<&Path>) -> Result<Self> {
+        let scheme = if ca_file.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}:{}", flower.service().await?, ports::CLIENT);
+        let tls = ca_file.map(|file| {
+            [
+                format!("--ca-file={}", file.display()),
+                format!("--tls-server-name={}", flower.name),
+            ]
+        });
+        let program = Command::new(target().join("debug/flower-load"))
             .args(["run", "--json", "--seconds", SECONDS, "--think", "30"])
             .args(["--clients", &clients.to_string()])
+            .args(tls.into_iter().flatten())
             .env("FLOWER_URL", url)
             .env("FLOWER_TOKEN", flower.token("client").await?)
             .stdin(std::process::Stdio::null())
@@ -76,7 +103,11 @@ impl Load {
             .spawn()
             .context("starting flower-load")?;
         let caller = Caller::of(flower).await?;
-        Ok(Self { program, caller })
+        Ok(Self {
+            program,
+            caller,
+            encrypted: ca_file.is_some(),
+        })
     }
 
     /// The newest revision, asked for through the Service: that needs no Kubernetes API.
@@ -105,6 +136,10 @@ impl Load {
 
     /// Ends the clients and judges what they were told; a summary for people.
     pub async fn finish(self) -> Result<String> {
+        // A fast test can end before the history is long enough to judge.
+        while !self.encrypted && self.revision().await? < 3 * ENOUGH {
+            self.flows().await?;
+        }
         let pid = self.program.id().context("flower-load has ended early")?;
         kill(Pid::from_raw(i32::try_from(pid)?), Signal::SIGINT)?;
         let output = self.program.wait_with_output().await?;

@@ -16,6 +16,7 @@ use crate::net::PROMETHEUS_PORT;
 use crate::paths::root;
 use crate::progress::wait_for;
 use crate::run::run_with_input;
+use crate::s3::S3;
 use crate::workload::Workload;
 
 /// See the file's head.
@@ -28,7 +29,12 @@ pub const TEST: Test = Test {
 
 async fn run(scene: Scene) -> Result<String> {
     let flower = Flower::new(&scene, "db");
-    let spec = json!({"replicas": 3, "monitoring": {"podMonitor": true}});
+    let server = S3::s3s().await?;
+    let spec = json!({
+        "monitoring": {"podMonitor": true},
+        "tls": {"allowPlaintextClients": true},
+        "backup": {"store": server.store(&scene).await?, "drillSchedule": "0 4 * * *"},
+    });
     flower.apply_app(&format!("{LEDGER}{JOBS}"), spec).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
@@ -54,24 +60,7 @@ async fn run(scene: Scene) -> Result<String> {
     )
     .await?;
     let panels = panels(&scene).await?;
-    for (title, expression) in &panels {
-        wait_for(
-            &format!("the panel {title} shows data"),
-            Duration::from_secs(60),
-            || async {
-                let expression = filled(expression, &scene.namespace, &flower.name);
-                let result = query("query", &[("query", &expression)]).await?;
-                ensure!(
-                    result["result"]
-                        .as_array()
-                        .is_some_and(|rows| !rows.is_empty()),
-                    "{expression} returns nothing"
-                );
-                Ok(())
-            },
-        )
-        .await?;
-    }
+    have_data(&flower, &panels).await?;
     let names = well_formed(&scene, &flower).await?;
     let history = work.finish().await?;
     oom_kill_is_shown(&flower, &panels).await?;
@@ -95,13 +84,37 @@ async fn run(scene: Scene) -> Result<String> {
     ))
 }
 
+async fn have_data(flower: &Flower, panels: &[(String, String)]) -> Result<()> {
+    for (title, expression) in panels {
+        wait_for(
+            &format!("the panel {title} shows data"),
+            Duration::from_secs(60),
+            || async {
+                let expression = filled(expression, &flower.scene.namespace, &flower.name);
+                let result = query("query", &[("query", &expression)]).await?;
+                ensure!(
+                    result["result"]
+                        .as_array()
+                        .is_some_and(|rows| !rows.is_empty()),
+                    "{expression} returns nothing"
+                );
+                Ok(())
+            },
+        )
+        .await?;
+    }
+    Ok(())
+}
+
 async fn oom_kill_is_shown(flower: &Flower, panels: &[(String, String)]) -> Result<()> {
     let (_, expression) = panels
         .iter()
         .find(|(title, _)| title == "OOM kills")
         .context("no OOM panel")?;
     let expression = filled(expression, &flower.scene.namespace, &flower.name);
-    super::oom::provoke(flower, &flower.follower().await?).await?;
+    let leader = flower.shows("/leaders", "").await?;
+    let follower = flower.pod(usize::from(leader == flower.pod(0)));
+    super::oom::provoke(flower, &follower).await?;
     wait_for(
         "the panel shows the OOM kill",
         Duration::from_secs(90),
@@ -135,7 +148,7 @@ fn promised() -> Result<BTreeSet<String>> {
 }
 
 /// Asks Prometheus.
-async fn query(path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
+pub async fn query(path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
     let text: Vec<_> = parameters
         .iter()
         .map(|(name, value)| format!("{name}={}", escaped(value)))

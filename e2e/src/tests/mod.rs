@@ -8,6 +8,7 @@ use crate::flavor::Flavor;
 
 mod admission;
 mod adoption;
+mod backup;
 mod bad_image;
 mod capacity;
 mod cel;
@@ -18,17 +19,21 @@ mod dns_outage;
 mod drained;
 mod etcd_restored;
 mod faults;
+mod groups;
 mod grows;
 mod helm_test;
+mod hibernation;
 mod leader_killed;
 mod loaded;
 mod memory;
 mod metrics;
+mod network_policy;
 mod node_lost;
 mod oom;
 mod operator_killed;
 mod operator_quiet;
 mod ownership;
+mod plugin;
 mod quarter_hour;
 mod rbac;
 mod recover;
@@ -39,6 +44,7 @@ mod scales;
 mod secrets;
 mod set_deleted;
 mod storage_full;
+mod tls;
 mod upgrade;
 mod volume_lost;
 mod volume_wiped;
@@ -55,6 +61,18 @@ pub struct Test {
     /// Runs it; returns what it saw.
     pub run: fn(Scene) -> BoxFuture<'static, Result<String>>,
 }
+
+/// The error of a test that is skipped because an optional program is missing.
+#[derive(Debug)]
+pub struct Unavailable(pub &'static str);
+
+impl std::fmt::Display for Unavailable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.0)
+    }
+}
+
+impl std::error::Error for Unavailable {}
 
 /// The images that a test installs in place of the test images.
 pub fn extra_images(test: &Test) -> &'static [Flavor] {
@@ -89,6 +107,14 @@ pub const ALL: &[Test] = &[
     scales::TEST,
     restarts::TEST,
     watched::TEST,
+    groups::TEST,
+    hibernation::TEST,
+    network_policy::TEST,
+    tls::SWITCH,
+    tls::ROTATION,
+    backup::S3S,
+    backup::SEAWEEDFS,
+    plugin::TEST,
     derived::REPLACED,
     derived::BUILT,
     capacity::resize::TEST,

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::Test;
+use super::{Test, backup};
 use crate::cluster::{Cluster, Scene};
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
@@ -30,6 +30,9 @@ async fn run(scene: Scene) -> Result<String> {
     let cluster = &scene.cluster;
     say_twice(&scene).await?;
     resize(&scene).await?;
+    // Uses the permission to write the status of a FlowerBackup. The cluster has no store.
+    backup::request(&Flower::new(&scene, "db"), "manual").await?;
+    backup::reaches(&scene, "manual", &["Failed"]).await?;
     aggregated(cluster).await?;
     let account = account(cluster).await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");
@@ -59,11 +62,13 @@ async fn run(scene: Scene) -> Result<String> {
 /// Has the operator tell the same event twice, which no other test is sure to do.
 async fn say_twice(scene: &Scene) -> Result<()> {
     let flower = Flower::new(scene, "db");
-    flower.apply(json!({"replicas": 1})).await?;
-    flower.ready(Duration::from_secs(120)).await?;
-    // Uses the permission to patch the Secret.
     flower
-        .change(json!({"commonLabels": {"team": "shop"}}))
+        .apply(json!({"replicas": 1, "networkPolicy": {}}))
+        .await?;
+    flower.ready(Duration::from_secs(120)).await?;
+    // Uses the permissions to patch the Secret and delete the NetworkPolicy.
+    flower
+        .change(json!({"commonLabels": {"team": "shop"}, "networkPolicy": null}))
         .await?;
     let (set, pod) = (format!("statefulset/{}", flower.set()), flower.pod(0));
     for _ in 0..2 {

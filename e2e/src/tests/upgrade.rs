@@ -1,17 +1,20 @@
 //! A cluster created by the previous release is upgraded and rolled back under load. It is then
-//! upgraded again and uses its first timer, which locks the previous release out.
+//! upgraded again and uses its first timer, which locks the previous release out. Finally it
+//! gets a second group and tenants.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use super::{Test, loaded::Load};
+use super::{
+    Test, groups,
+    loaded::{self, Load},
+};
 use crate::cluster::Scene;
 use crate::deploy::{CRDS, OPERATOR, OPERATOR_NAMESPACE, install};
 use crate::flavor::Flavor::{self, Previous, Release};
 use crate::flower::{Flower, JOBS};
-use crate::paths::target;
 use crate::progress::{step, wait_for};
 use crate::workload::Caller;
 
@@ -19,7 +22,7 @@ use crate::workload::Caller;
 pub const TEST: Test = Test {
     name: "upgrade",
     in_ci: false,
-    what: "CRD, operator and image go from the previous release to this one and back under load, with a snapshot each way, then up again to a first timer",
+    what: "CRD, operator and image go from the previous release to this one and back under load, with a snapshot each way, then up again to a first timer, a second group and tenants",
     run: |scene| Box::pin(run(scene)),
 };
 
@@ -49,12 +52,13 @@ async fn run(scene: Scene) -> Result<String> {
     step("second image upgrade", roll(&flower, Release)).await?;
     step("first timer", first_timer(&flower)).await?;
     step("lock-out", previous_is_locked_out(&flower)).await?;
+    let tenants = step("second group and tenants", groups::grow(&flower)).await?;
     load.flows().await?;
-    load.finish().await
+    Ok(format!("{}; {tenants}", load.finish().await?))
 }
 
 async fn first_timer(flower: &Flower) -> Result<()> {
-    let app = crate::run::run(&target().join("debug/flower-load"), &["app"]).await?;
+    let app = loaded::app(loaded::ledger()).await?;
     flower.bundle(&format!("{app}\n{JOBS}")).await?;
     let (caller, args) = (Caller::of(flower).await?, json!({}));
     wait_for("the timer has sent its message", LIMIT, || async {

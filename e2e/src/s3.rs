@@ -1,0 +1,192 @@
+//! S3 servers for backup tests. They listen on the test cluster's bridge and check signatures.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use hyper::server::conn::http1;
+use hyper_util::rt::TokioIo;
+use s3s::{auth::SimpleAuth, service::S3ServiceBuilder};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::{Child, Command};
+use tokio::task::JoinSet;
+
+use crate::cluster::Scene;
+use crate::host::on_path;
+use crate::net::GATEWAY;
+use crate::paths::program_cache;
+use crate::progress::wait_for;
+use crate::run::{run, run_with_input};
+use crate::tests::Unavailable;
+
+const PORT: u16 = 18_330;
+const BUCKET: &str = "backups";
+const ACCESS_KEY: &str = "flower-e2e";
+/// SeaweedFS's internal services stay on loopback.
+const WEED_FLAGS: &str = "server -s3 -dir=. -s3.config=s3.json -ip=127.0.0.1 -master.peers=none \
+    -master.telemetry=false -master.port=18331 -volume.port=18332 -filer.port=18333 \
+    -s3.port.iceberg=0 -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=64MiB \
+    -filer.localSocket=filer.sock -s3.localSocket=s3.sock";
+
+/// A server and its data. Dropping it removes both.
+pub struct S3 {
+    /// SeaweedFS's program; s3s-fs runs in this process instead if there is none.
+    weed: Option<PathBuf>,
+    process: Option<Child>,
+    tasks: JoinSet<()>,
+    secret_key: String,
+    folder: TempDir,
+}
+
+impl S3 {
+    /// Starts s3s-fs.
+    pub async fn s3s() -> Result<Self> {
+        let server = Self::new(None).await?;
+        std::fs::create_dir(server.folder.path().join(BUCKET))?;
+        Ok(server)
+    }
+
+    /// Starts SeaweedFS, after installing it from conda-forge if necessary.
+    pub async fn seaweedfs() -> Result<Self> {
+        let weed = find_weed().await?;
+        let server = Self::new(Some(weed.clone())).await?;
+        let shell = ["shell", "-master=127.0.0.1:18331", "-filer=127.0.0.1:18333"];
+        run_with_input(weed, &shell, &format!("s3.bucket.create -name {BUCKET}\n")).await?;
+        Ok(server)
+    }
+
+    async fn new(weed: Option<PathBuf>) -> Result<Self> {
+        let mut server = Self {
+            weed,
+            process: None,
+            tasks: JoinSet::new(),
+            secret_key: uuid::Uuid::new_v4().simple().to_string(),
+            folder: tempfile::tempdir()?,
+        };
+        server.start().await?;
+        Ok(server)
+    }
+
+    /// Starts serving the existing data.
+    pub async fn start(&mut self) -> Result<()> {
+        match &self.weed {
+            Some(weed) => self.process = Some(self.spawn(weed)?),
+            None => self.serve().await?,
+        }
+        wait_for(
+            "the S3 server listens",
+            Duration::from_secs(120),
+            || async {
+                TcpStream::connect((GATEWAY, PORT)).await?;
+                Ok(())
+            },
+        )
+        .await
+    }
+
+    /// Closes the port and all connections.
+    pub async fn stop(&mut self) -> Result<()> {
+        self.tasks.shutdown().await;
+        if let Some(mut process) = self.process.take() {
+            process.kill().await?;
+        }
+        Ok(())
+    }
+
+    /// Creates a Secret with the credentials, and returns a `store` for a FlowerCluster.
+    pub async fn store(&self, scene: &Scene) -> Result<Value> {
+        store(scene, "s3", &self.secret_key).await
+    }
+
+    async fn serve(&mut self) -> Result<()> {
+        let files =
+            s3s_fs::FileSystem::new(self.folder.path()).map_err(|why| anyhow!("{why:?}"))?;
+        let mut builder = S3ServiceBuilder::new(files);
+        builder.set_auth(SimpleAuth::from_single(
+            ACCESS_KEY,
+            self.secret_key.as_str(),
+        ));
+        let service = builder.build();
+        let listener = TcpListener::bind((GATEWAY, PORT)).await?;
+        self.tasks.spawn(async move {
+            let mut connections = JoinSet::new();
+            while let Ok((socket, _)) = listener.accept().await {
+                connections.spawn(
+                    http1::Builder::new().serve_connection(TokioIo::new(socket), service.clone()),
+                );
+            }
+        });
+        Ok(())
+    }
+
+    fn spawn(&self, weed: &Path) -> Result<Child> {
+        let folder = self.folder.path();
+        let identity = json!({
+            "name": ACCESS_KEY,
+            "credentials": [{"accessKey": ACCESS_KEY, "secretKey": self.secret_key}],
+            "actions": ["Read", "Write", "List"],
+        });
+        std::fs::write(
+            folder.join("s3.json"),
+            json!({"identities": [identity]}).to_string(),
+        )?;
+        let log = std::fs::File::create(folder.join("log"))?;
+        Command::new(weed)
+            .arg("-logtostderr")
+            .args(WEED_FLAGS.split(' '))
+            .args([format!("-s3.ip.bind={GATEWAY}"), format!("-s3.port={PORT}")])
+            .env_clear()
+            .current_dir(folder)
+            .stdout(log.try_clone()?)
+            .stderr(log)
+            .kill_on_drop(true)
+            .spawn()
+            .context("starting SeaweedFS")
+    }
+}
+
+/// Like [`S3::store`], with a given Secret name and secret key.
+pub async fn store(scene: &Scene, secret: &str, secret_key: &str) -> Result<Value> {
+    let object = json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret},
+        "stringData": {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key},
+    });
+    scene.apply(&object).await?;
+    Ok(json!({
+        "url": format!("s3://{BUCKET}/flower"),
+        "endpoint": format!("http://{GATEWAY}:{PORT}"),
+        "secretName": secret,
+    }))
+}
+
+async fn find_weed() -> Result<PathBuf> {
+    let prefix = program_cache().join("seaweedfs");
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let mut places = std::env::split_paths(&path)
+        .chain([prefix.join("bin")])
+        .map(|folder| folder.join("weed"));
+    if let Some(weed) = places.find(|file| file.exists()) {
+        return Ok(weed);
+    }
+    ensure!(
+        on_path("micromamba"),
+        Unavailable("needs weed, or micromamba to install it")
+    );
+    let into = prefix.display().to_string();
+    run(
+        "micromamba",
+        &[
+            "create",
+            "-y",
+            "-p",
+            &into,
+            "-c",
+            "conda-forge",
+            "seaweedfs",
+        ],
+    )
+    .await?;
+    Ok(prefix.join("bin/weed"))
+}

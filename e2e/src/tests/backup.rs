@@ -1,0 +1,200 @@
+//! Backups survive a failover and a store outage, and restore a deleted namespace.
+
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::{
+    Test,
+    loaded::{self, Load, ledger},
+    metrics,
+};
+use crate::cluster::Scene;
+use crate::flower::{Flower, JOBS};
+use crate::progress::{Ended, step, wait_for};
+use crate::s3::{self, S3};
+use crate::tenant;
+use crate::workload::{Caller, Workload};
+
+/// Against s3s-fs.
+pub const S3S: Test = Test {
+    name: "backup-s3s",
+    in_ci: false,
+    what: "two groups archive through a failover and a store outage; the namespace is deleted and restored, also to a point in time",
+    run: |scene| Box::pin(async { run(scene, S3::s3s().await?).await }),
+};
+
+/// Against SeaweedFS.
+pub const SEAWEEDFS: Test = Test {
+    name: "backup-seaweedfs",
+    in_ci: false,
+    what: "the same backups and restores against SeaweedFS",
+    run: |scene| Box::pin(async { run(scene, S3::seaweedfs().await?).await }),
+};
+
+const LIMIT: Duration = Duration::from_secs(300);
+
+/// A client number that no workload uses.
+const MISTAKE: u32 = 99;
+
+async fn run(scene: Scene, mut server: S3) -> Result<String> {
+    let flower = Flower::new(&scene, "db");
+    let backup = json!({"store": server.store(&scene).await?, "drillSchedule": "0 4 * * *"});
+    let source = format!("{}{JOBS}", ledger());
+    let load = Load::extended(&flower, 2, json!({"groups": 2, "backup": backup}), &source).await?;
+    let work = Workload::start(&flower, 1, Duration::from_millis(100)).await?;
+    let acme = tenant::start(&flower, "acme", 1).await?;
+    step("restore drill", flower.shows("/conditions", "DrillPassed")).await?;
+    step("failover during a backup", failover(&flower)).await?;
+    step("store outage", outage(&flower, &load, &mut server)).await?;
+    let (history, acme, load) = (
+        work.finish().await?,
+        acme.finish().await?,
+        load.finish().await?,
+    );
+
+    let before = Timestamp::now();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    ensure!(!mistake(&flower).await?, "the first call was a replay");
+    step("archiving", archived(&flower, Timestamp::now())).await?;
+    let id = flower.shows("/clusterId", "").await?;
+    let scene = step(
+        "deleting the namespace",
+        Scene::open(&scene.cluster, &scene.namespace),
+    )
+    .await?;
+
+    let store = server.store(&scene).await?;
+    let spec = json!({"groups": 2, "restore": {"store": store}, "backup": backup});
+    flower.apply_app(&loaded::app(&source).await?, spec).await?;
+    step("restore", flower.ready(LIMIT)).await?;
+    ensure!(
+        flower.shows("/clusterId", "").await? != id,
+        "the cluster id was reused"
+    );
+    let earlier = Flower::new(&scene, "earlier");
+    step("point-in-time restore", restore_to(&earlier, &id, before)).await?;
+    for (restored, has_mistake) in [(&flower, true), (&earlier, false)] {
+        let caller = Caller::of(restored).await?;
+        history.holds(&caller).await?;
+        acme.holds(&caller.clone().within("acme")).await?;
+        let rows = caller
+            .query("page", "fresh", &json!({"client": MISTAKE, "after": 0}))
+            .await?;
+        ensure!(
+            rows[0].is_object() == has_mistake,
+            "{} has {rows}",
+            restored.name
+        );
+        ensure!(
+            mistake(restored).await? == has_mistake,
+            "{} has the wrong receipts",
+            restored.name
+        );
+    }
+    flower.shows("/conditions", "DrillPassed").await?;
+    Ok(format!(
+        "{} writes in two groups restored twice; before: {load}",
+        history.acknowledged() + acme.acknowledged()
+    ))
+}
+
+/// Sends the mutation that the point-in-time restore undoes, and returns whether it was replayed.
+async fn mistake(flower: &Flower) -> Result<bool> {
+    let args = json!({"client": MISTAKE, "seq": 1, "note": "mistake"});
+    let answer = Caller::of(flower)
+        .await?
+        .mutate("add", "mistake", &args)
+        .await?;
+    ensure!(answer.status == 200, "{}", answer.body);
+    Ok(answer.replayed)
+}
+
+/// Creates a FlowerBackup.
+pub async fn request(flower: &Flower, name: &str) -> Result<Value> {
+    let backup = json!({
+        "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerBackup",
+        "metadata": {"name": name}, "spec": {"clusterName": flower.name},
+    });
+    flower.scene.apply(&backup).await
+}
+
+/// Waits until a FlowerBackup is in one of `phases`.
+pub async fn reaches(scene: &Scene, name: &str, phases: &[&str]) -> Result<()> {
+    wait_for(
+        &format!("FlowerBackup {name} is {phases:?}"),
+        LIMIT,
+        || async {
+            let status = scene.get("FlowerBackup", name).await?["status"].take();
+            let reached = phases.iter().any(|phase| status["phase"] == *phase);
+            ensure!(
+                reached || status["completedAt"].is_null(),
+                Ended(status.to_string())
+            );
+            ensure!(reached, "{status}");
+            Ok(())
+        },
+    )
+    .await
+}
+
+async fn failover(flower: &Flower) -> Result<()> {
+    let (leader, _) = flower.wait_leader().await?;
+    request(flower, "manual").await?;
+    reaches(&flower.scene, "manual", &["Running", "Completed"]).await?;
+    flower.kill(&leader).await?;
+    reaches(&flower.scene, "manual", &["Completed"]).await
+}
+
+async fn outage(flower: &Flower, load: &Load, server: &mut S3) -> Result<()> {
+    server.stop().await?;
+    flower.shows("/conditions", "ArchivingFailed").await?;
+    load.flows().await?;
+    let alert = format!(
+        r#"ALERTS{{alertname="FlowerBackupFailing", namespace="{}"}}"#,
+        flower.scene.namespace
+    );
+    wait_for("the alert is active", LIMIT, || async {
+        let found = metrics::query("query", &[("query", &alert)]).await?;
+        ensure!(found["result"][0].is_object(), "it is not");
+        Ok(())
+    })
+    .await?;
+    server.start().await?;
+    flower.shows("/conditions", "\"Archived\"").await.map(drop)
+}
+
+async fn archived(flower: &Flower, time: Timestamp) -> Result<()> {
+    wait_for("the window includes the last write", LIMIT, || async {
+        let end: Timestamp = flower.shows("/backup/recoverableTo", "").await?.parse()?;
+        ensure!(end >= time, "it ends at {end}");
+        Ok(())
+    })
+    .await
+}
+
+/// Starts with wrong credentials and a time outside the window, and corrects them in turn.
+async fn restore_to(flower: &Flower, source: &str, time: Timestamp) -> Result<()> {
+    let store = s3::store(&flower.scene, "wrong", "not-the-secret-key").await?;
+    let restore = json!({"store": store, "clusterId": source, "time": "2020-01-01T00:00:00Z"});
+    let object = json!({
+        "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerCluster", "metadata": {"name": flower.name},
+        "spec": {"groups": 2, "replicas": 1, "storage": {"size": "400Mi"}, "restore": restore},
+    });
+    flower.scene.apply(&object).await?;
+    for (error, correction) in [
+        ("credentials", json!({"store": {"secretName": "s3"}})),
+        ("window", json!({"time": time.to_string()})),
+    ] {
+        flower.shows("/plan/message", error).await?;
+        let reports = flower.reports().await?;
+        ensure!(
+            reports.values().all(|one| one.identity.cluster.is_none()),
+            "a failed restore left a database"
+        );
+        flower.change(json!({"restore": correction})).await?;
+    }
+    flower.ready(LIMIT).await.map(drop)
+}

@@ -1,0 +1,107 @@
+//! Every `kubectl flower` command, against a cluster that requires TLS.
+
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::Test;
+use crate::cluster::Scene;
+use crate::flower::{Flower, LEDGER};
+use crate::paths::target;
+use crate::progress::step;
+use crate::run::run_in;
+use crate::{programs, s3::S3};
+
+/// The test.
+pub const TEST: Test = Test {
+    name: "plugin",
+    in_ci: false,
+    what: "kubectl flower finds pods, tokens and certificates for each of its commands; its report holds no secret",
+    run: |scene| Box::pin(run(scene)),
+};
+
+const LIMIT: Duration = Duration::from_secs(300);
+
+async fn run(scene: Scene) -> Result<String> {
+    let (flower, server) = (Flower::new(&scene, "db"), S3::s3s().await?);
+    let backup = json!({"store": server.store(&scene).await?});
+    flower
+        .apply(json!({"app": null, "tls": {}, "backup": backup}))
+        .await?;
+    flower.ready(LIMIT).await?;
+    let folder = tempfile::tempdir()?;
+    let plugin = |line: &'static str| step(line, plugin(&scene, folder.path(), line));
+    std::fs::write(folder.path().join("app.js"), LEDGER)?;
+    plugin("deploy db app.js").await?;
+    plugin(r#"call db add {"client":1,"seq":1,"note":"kept"}"#).await?;
+    let status = plugin("status db").await?;
+    ensure!(
+        (0..3).all(|ordinal| status.contains(&flower.pod(ordinal))),
+        "{status}"
+    );
+
+    plugin("promote db db-g0-2").await?;
+    flower.shows("/leaders", "db-g0-2").await?;
+    let member = flower.shows("/groups/0/members/1/member", "").await?;
+    plugin("replace db db-g0-1 --yes").await?;
+    ensure!(
+        flower.shows("/groups/0/members/1/member", "").await? != member,
+        "the member was not replaced"
+    );
+    let pods = flower.incarnations().await?;
+    plugin("restart db").await?;
+    ensure!(
+        flower
+            .incarnations()
+            .await?
+            .iter()
+            .all(|pod| !pods.contains(pod)),
+        "a pod was not restarted"
+    );
+    let rows = plugin(r#"query db page {"client":1,"after":0}"#).await?;
+    ensure!(rows.contains("kept"), "{rows}");
+    plugin("backup db --name manual").await?;
+    let status = scene.get("FlowerBackup", "manual").await?["status"].take();
+    ensure!(status["phase"] == "Completed", "{status}");
+
+    plugin("report db --file report.tgz").await?;
+    let report = run_in(folder.path(), &[], "tar", &["-xOf", "report.tgz"]).await?;
+    ensure!(
+        report.contains(&flower.shows("/clusterId", "").await?),
+        "the report lacks the status"
+    );
+    ensure!(
+        !report.contains("PRIVATE KEY"),
+        "the report holds a private key"
+    );
+    for kind in ["client", "admin", "peer"] {
+        ensure!(
+            !report.contains(&flower.token(kind).await?),
+            "the report holds the {kind} token"
+        );
+    }
+    Ok(format!(
+        "nine commands; a report of {} bytes without secrets",
+        report.len()
+    ))
+}
+
+async fn plugin(scene: &Scene, folder: &Path, line: &str) -> Result<String> {
+    let kubectl = programs::path("kubectl")?;
+    let path = std::env::join_paths([target().join("debug"), kubectl.with_file_name("")])?;
+    let config = scene.cluster.paths.kubeconfig("admin");
+    let (path, config) = (path.to_string_lossy(), config.to_string_lossy());
+    let args: Vec<&str> = ["flower", "-n", &scene.namespace]
+        .into_iter()
+        .chain(line.split(' '))
+        .collect();
+    run_in(
+        folder,
+        &[("PATH", &path), ("KUBECONFIG", &config)],
+        kubectl,
+        &args,
+    )
+    .await
+}
