@@ -85,7 +85,7 @@ impl Leader {
     async fn advance(&self, cursor: &mut Cursor) -> Result<()> {
         let archive = &self.archive;
         let timeline = archive.timeline().await?;
-        let end = self.current().await?.0;
+        let end = self.archivable().await?;
         let index = end.index;
         while let Some(after) = cursor.uploaded.filter(|uploaded| *uploaded < index) {
             let log = archive.consensus.log();

@@ -11,6 +11,7 @@ use flower_engine::key::meta;
 use flower_store::StateView;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use super::{
     Archive,
@@ -34,6 +35,8 @@ pub(super) struct Leader {
     pub cursor: tokio::sync::Mutex<Option<Cursor>>,
     /// Wakes the maintenance loop.
     pub wake: Notify,
+    /// Cancelled when the node begins to stop.
+    stopping: CancellationToken,
 }
 
 #[derive(Default)]
@@ -60,6 +63,7 @@ impl Leader {
             }),
             cursor: tokio::sync::Mutex::default(),
             wake: Notify::new(),
+            stopping: CancellationToken::new(),
         }
     }
 
@@ -72,10 +76,11 @@ impl Leader {
     }
 
     pub async fn flush(&self) {
+        self.stopping.cancel();
         if self.archive.is_formed() {
             self.archive
                 .env
-                .within(FLUSH_TIMEOUT, self.archive_log(true))
+                .within(FLUSH_TIMEOUT, self.archive_log(false))
                 .await;
         }
     }
@@ -133,7 +138,24 @@ impl Leader {
                 .await,
             "backups are paused because the leader cannot reach a quorum"
         );
-        let view = consensus.view();
+        self.applied(now_ms)
+    }
+
+    /// The state to archive. A stopping leader waits for no quorum, as its followers may have
+    /// stopped first. What it has applied is committed, but may not be the latest state.
+    pub async fn archivable(&self) -> Result<Point> {
+        if let Some(current) = self.stopping.run_until_cancelled(self.current()).await {
+            return Ok(current?.0);
+        }
+        let head = self.archive.read_head().await?;
+        let (term, at_ms) = head.end().map_or((0, 0), |end| (end.term, end.at_ms));
+        ensure!(term <= self.term, "another leader continues the archive");
+        Ok(self.applied(at_ms)?.0)
+    }
+
+    /// The applied state, which includes every write acknowledged before `now_ms`.
+    fn applied(&self, now_ms: u64) -> Result<(Point, Arc<StateView>)> {
+        let view = self.archive.consensus.view();
         let position = view.applied().context("the group has no data yet")?;
         let point = Point {
             index: position.index,

@@ -192,6 +192,8 @@ impl Front {
             return;
         }
         if let Some(service) = self.running() {
+            // If all nodes are stopping, no successor will archive the last writes.
+            service.backups.flush().await;
             match service.consensus.hand_over().await {
                 Ok(Some(member)) => tracing::info!(%member, "leadership transferred"),
                 Ok(None) => {}
