@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Result, anyhow};
 use flower_api::backup::{Drill, Restored, TakeBackup, Target};
 use flower_store::ImageReader;
 
@@ -246,10 +246,7 @@ impl Leader {
 
     async fn restore_and_discard(&self, job: &Tracker) -> Result<Restored> {
         let (env, consensus) = (&self.archive.env, &self.archive.consensus);
-        let cluster = consensus
-            .me()
-            .cluster()
-            .context("the node has no cluster")?;
+        let cluster = self.archive.cluster()?;
         let root = self.archive.root().await?;
         let plan = Plan::new(&root, cluster, consensus.me().group, Target::Latest).await?;
         let (state, restored) = super::restore::download(env, consensus, &plan, job).await?;

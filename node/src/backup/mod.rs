@@ -23,7 +23,7 @@ use std::sync::{
 
 use anyhow::{Context, Result};
 use flower_api::{
-    admin,
+    ClusterId, admin,
     backup::{self, BackupStatus, Job, MAX_NAME_BYTES, Restore, TakeBackup},
     wire::{self, Problem},
 };
@@ -148,14 +148,19 @@ struct Archive {
 }
 
 impl Archive {
+    fn cluster(&self) -> Result<ClusterId> {
+        let cluster = self.consensus.me().cluster();
+        cluster.context("the node has not joined a cluster")
+    }
+
     async fn root(&self) -> Result<Folder> {
         if let Some(root) = self.root.lock().clone() {
             return Ok(root);
         }
-        let store = self.settings.store.clone();
+        let (store, cluster) = (self.settings.store.clone(), self.cluster()?);
         let root = self
             .env
-            .run_on(LaneId::Archive, move || Folder::open(&store))
+            .run_on(LaneId::Archive, move || Folder::create(&store, &cluster))
             .await??;
         Ok(self.root.lock().insert(root).clone())
     }
@@ -168,7 +173,7 @@ impl Archive {
     /// Every write and deletion goes through this folder.
     async fn group(&self) -> Result<Folder> {
         let me = self.consensus.me();
-        let cluster = me.cluster().context("the node has not joined a cluster")?;
+        let cluster = self.cluster()?;
         Ok(catalog::group_folder(
             &self.root().await?,
             &cluster,

@@ -1,11 +1,16 @@
 //! The object store client. Credentials come only from the configured files, unless workload
 //! identity is enabled.
 
-use std::{path::Path as FilePath, sync::Arc, time::Duration};
+use std::{
+    fs::DirBuilder, os::unix::fs::DirBuilderExt, path::Path as FilePath, sync::Arc, time::Duration,
+};
 
 use anyhow::{Context, Error, Result, anyhow, ensure};
 use bytes::Bytes;
-use flower_api::backup::{Provider, Store};
+use flower_api::{
+    ClusterId,
+    backup::{Provider, Store},
+};
 use futures::{StreamExt, TryStreamExt, future::ready};
 use object_store::{
     Certificate, ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig, aws::AmazonS3Builder,
@@ -39,6 +44,18 @@ impl Folder {
         };
         let prefix = Path::parse(prefix).context("invalid path in the backup URL")?;
         Ok(Self { client, prefix })
+    }
+
+    /// Like [`Folder::open`], for writing. In a directory, keeps other users out of the cluster's
+    /// archive, because the client creates world-readable files.
+    pub fn create(store: &Store, cluster: &ClusterId) -> Result<Self> {
+        let root = Self::open(store)?;
+        if let Ok((Provider::Directory, ..)) = store.check() {
+            let dir = LocalFileSystem::new().path_to_filesystem(&root.path(&cluster.0))?;
+            let created = DirBuilder::new().recursive(true).mode(0o770).create(&dir);
+            created.with_context(|| format!("cannot create {}", dir.display()))?;
+        }
+        Ok(root)
     }
 
     /// The full path of `name`, which is escaped to a single segment.

@@ -1,6 +1,9 @@
 //! `flower restore`: builds a data directory from an archive, without a running node.
 
-use std::{fs::DirBuilder, os::unix::fs::DirBuilderExt, path::PathBuf, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use anyhow::{Result, anyhow, bail, ensure};
 use clap::Args;
@@ -9,6 +12,7 @@ use flower_api::{
     backup::{Restored, Store, Target},
     limits::MIB,
 };
+use flower_engine::key::meta;
 use flower_store::{DataDir, DirSettings, FileName, Opened, RealDisk};
 use serde::Serialize;
 
@@ -57,7 +61,7 @@ impl StoreArgs {
 pub(super) struct RestoreArgs {
     #[command(flatten)]
     store: StoreArgs,
-    /// New data directory; created if missing.
+    /// Data directory; must be new or empty.
     #[arg(long, value_name = "DIR")]
     data: PathBuf,
     /// Id of the cluster to restore; required if the archive holds several.
@@ -69,13 +73,14 @@ pub(super) struct RestoreArgs {
     /// Restore the state at this time, such as 2026-03-01T09:30:00Z.
     #[arg(long, value_parser = parse_time, conflicts_with = "revision")]
     time: Option<u64>,
-    /// Restore the last state at or before this revision.
+    /// Restore up to and including this revision.
     #[arg(long, value_name = "NUMBER")]
     revision: Option<u64>,
     /// Peer address of the new node; by default the one that it first starts with.
     #[arg(long, value_name = "HOST:PORT")]
     advertise: Option<String>,
-    /// Id of the new cluster, which all its groups must share; random by default.
+    /// Id of the new cluster, which all its groups must share; random by default. Requires
+    /// --advertise.
     #[arg(long, value_name = "ID", requires = "advertise")]
     cluster: Option<String>,
 }
@@ -90,6 +95,11 @@ fn parse_time(text: &str) -> Result<u64, &'static str> {
 struct Outcome {
     #[serde(flatten)]
     restored: Restored,
+    /// Time of the last restored write, in Unix milliseconds.
+    #[serde(rename = "timeMs")]
+    time_ms: u64,
+    /// Number of groups in the source.
+    groups: usize,
     group: GroupId,
     /// Absent if the node chooses it at its first start.
     cluster: Option<ClusterId>,
@@ -102,28 +112,31 @@ pub(super) async fn restore(args: RestoreArgs, output: Output) -> Result<(), Fai
         return print::json(&outcome);
     }
     let (restored, data) = (outcome.restored, args.data.display());
+    let (revision, time) = (restored.revision.0, catalog::format_time(outcome.time_ms));
+    let advertise = args.advertise.map(|at| format!(" --advertise {at}"));
     print::line(format!(
-        "Restored revision {} of cluster {}.\nStart it with: flower serve --data {data} --group {}",
-        restored.revision.0, restored.source, outcome.group.0
+        "Restored revision {revision} of cluster {}, written at {time}.\n\
+         Start it with: flower serve --data {data} --group {}{}",
+        restored.source,
+        outcome.group.0,
+        advertise.unwrap_or_default()
     ));
+    if outcome.groups > 1 {
+        print::line(format!(
+            "Once all {} groups are restored and running, register them with group 0; see \
+             docs/standalone.md#more-groups.",
+            outcome.groups
+        ));
+    }
     Ok(())
 }
 
 async fn run(args: &RestoreArgs) -> Result<Outcome> {
     let random = || uuid::Uuid::new_v4().to_string();
     let cluster = ClusterId(args.cluster.clone().unwrap_or_else(random));
-    let (plan, group) = progress::showing("Reading the archive", plan(args, &cluster)).await?;
-    // `RealDisk::open` reports any failure.
-    let _ = DirBuilder::new()
-        .recursive(true)
-        .mode(0o770)
-        .create(&args.data);
-    let env = Env::real(Arc::new(RealDisk::open(&args.data)?))?;
-    ensure!(
-        env.disk.list()?.is_empty(),
-        "{} already holds a node's files; choose a new directory",
-        args.data.display()
-    );
+    let (plan, group, groups) =
+        progress::showing("Reading the archive", plan(args, &cluster)).await?;
+    let env = Env::real(Arc::new(open_empty(&args.data)?))?;
     let mut signals = Signals::new()?;
     let built = tokio::select! {
         built = build(&env, args, &plan, &cluster, group) => built,
@@ -134,20 +147,45 @@ async fn run(args: &RestoreArgs) -> Result<Outcome> {
             let _ = env.disk.remove(file);
         }
     }
+    let (restored, time_ms) = built?;
     Ok(Outcome {
-        restored: built?,
+        restored,
+        time_ms,
+        groups,
         group,
         cluster: args.advertise.is_some().then_some(cluster),
     })
 }
 
-async fn plan(args: &RestoreArgs, cluster: &ClusterId) -> Result<(Plan, GroupId)> {
+/// Locks a new or empty directory. Other users get no access to what is created from now on.
+fn open_empty(dir: &Path) -> Result<RealDisk> {
+    let check = || {
+        for entry in std::fs::read_dir(dir).into_iter().flatten() {
+            let name = entry?.file_name();
+            ensure!(
+                name == "lost+found" || name == "flower.lock",
+                "{} already holds files; choose a new or empty directory",
+                dir.display()
+            );
+        }
+        Ok(())
+    };
+    check()?;
+    // SAFETY: `umask` only exchanges an integer and cannot fail.
+    unsafe { libc::umask(libc::umask(0o077) | 0o007) };
+    let disk = RealDisk::open(dir)?;
+    // A failed restore removes the node's files, so none may predate the lock.
+    check().map(|()| disk)
+}
+
+async fn plan(args: &RestoreArgs, cluster: &ClusterId) -> Result<(Plan, GroupId, usize)> {
     let (root, source) = (args.store.open()?, args.source.clone().map(ClusterId));
     let source = catalog::find_source(&root, source.as_ref(), cluster).await?;
     let groups = catalog::groups(&root, &source).await?.len();
     ensure!(
         groups <= 1 || args.group.is_some(),
-        "the source has {groups} groups; restore each with --group and the same --cluster"
+        "the source has {groups} groups; restore each with its --group and --advertise, and \
+         the same --cluster"
     );
     let group = GroupId(args.group.unwrap_or(0));
     let revision = args.revision.map(Revision).map(Target::Revision);
@@ -156,7 +194,11 @@ async fn plan(args: &RestoreArgs, cluster: &ClusterId) -> Result<(Plan, GroupId)
         .map(Target::TimeMs)
         .or(revision)
         .unwrap_or_default();
-    Ok((Plan::new(&root, source, group, target).await?, group))
+    Ok((
+        Plan::new(&root, source, group, target).await?,
+        group,
+        groups,
+    ))
 }
 
 async fn build(
@@ -165,7 +207,7 @@ async fn build(
     plan: &Plan,
     cluster: &ClusterId,
     group: GroupId,
-) -> Result<Restored> {
+) -> Result<(Restored, u64)> {
     let founder = Founder {
         member: MemberId(rand::random()),
         address: args
@@ -187,7 +229,8 @@ async fn build(
         bail!("cannot initialize {}", args.data.display());
     };
     let bar = progress::bytes("Restoring", plan.total_bytes());
-    let ((state, ()), restored) = plan.download(env, (), &|bytes| bar.inc(bytes)).await?;
+    let ((mut state, ()), restored) = plan.download(env, (), &|bytes| bar.inc(bytes)).await?;
+    let stamp = state.meta(meta::STAMP)?.unwrap_or_default();
     Detached::new(state, &founder, env.clock.wall_ms())?.install_offline(&mut open, cluster)?;
-    Ok(restored)
+    Ok((restored, stamp.try_into().map_or(0, u64::from_be_bytes)))
 }

@@ -62,6 +62,8 @@ struct Status {
     formed: bool,
     deployment: Option<String>,
     members: Vec<Row>,
+    /// TLS and backup errors of the members that responded.
+    warnings: Vec<String>,
     /// The report of the node that was asked.
     report: Report,
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -182,6 +184,25 @@ async fn ask_all(client: &AdminClient, asked: &Report, at: &Endpoint) -> Answers
         .collect()
 }
 
+fn warnings(report: &Report) -> impl Iterator<Item = String> {
+    let (tls, backup) = (report.tls.as_ref(), report.backup.as_ref());
+    let drill = backup.and_then(|backup| backup.last_drill.as_ref());
+    let errors = [
+        ("TLS", tls.and_then(|tls| tls.error.as_ref())),
+        ("backup", backup.and_then(|backup| backup.error.as_ref())),
+        (
+            "restore drill",
+            drill.and_then(|drill| drill.error.as_ref()),
+        ),
+    ];
+    errors.into_iter().filter_map(|(what, why)| {
+        Some(format!(
+            "{what} error on {}: {}",
+            report.identity.name, why?
+        ))
+    })
+}
+
 async fn gather(client: &AdminClient, asked: Report, at: &Endpoint) -> Status {
     let answers = ask_all(client, &asked, at).await;
     let members = rows(&asked, &answers);
@@ -194,6 +215,7 @@ async fn gather(client: &AdminClient, asked: Report, at: &Endpoint) -> Status {
         formed: asked.formed,
         deployment: asked.deployment.as_ref().map(|d| d.hash.clone()),
         members,
+        warnings: answers.values().flatten().flat_map(warnings).collect(),
         report: asked,
         other_groups: Vec::new(),
     }
@@ -289,6 +311,7 @@ fn text(status: &Status) -> String {
         "NAME", "MEMBER", "ADDRESS", "ROLE", "STATE", "VERSION", "APPLIED", "LAG",
     ];
     lines.push(print::table(&head, body.collect(), 6).trim_fmt());
+    lines.extend(status.warnings.iter().cloned());
     lines.extend(
         status
             .other_groups

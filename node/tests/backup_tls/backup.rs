@@ -1,6 +1,8 @@
 //! Backups, restores and their failures.
 
-use std::{fs, net::TcpListener, path::PathBuf, sync::atomic::Ordering::SeqCst};
+use std::{
+    fs, net::TcpListener, os::unix::fs::MetadataExt, path::PathBuf, sync::atomic::Ordering::SeqCst,
+};
 
 use flower_api::{
     ClusterId, GroupId,
@@ -279,7 +281,7 @@ fn bad_targets_and_credentials_give_a_reason_and_no_database() {
         fixture.restore_fails(&args, reason);
     }
     fails(
-        &fixture.with_store(&["restore", "--data", &fixture.path("a")], &[]),
+        &fixture.with_store(&["restore", "--data", &fixture.path("s3")], &[]),
         "already holds",
     );
     fs::write(fixture.path("AWS_SECRET_ACCESS_KEY"), "wrong").unwrap();
@@ -341,6 +343,22 @@ fn a_new_leader_completes_the_upload_and_the_log() {
 }
 
 #[test]
+fn a_stopping_leader_archives_its_last_write_without_a_quorum() {
+    let fixture = Fixture::new();
+    let hourly = |arg| if arg == "200" { "3600000" } else { arg };
+    let settings = Vec::from_iter(fixture.settings().into_iter().map(hourly));
+    let mut nodes = ["a", "b"].map(|name| Node::start(fixture.dir.path(), name, &settings));
+    form(&nodes, APP);
+    let led = leader(&nodes, &[0, 1]);
+    status(&nodes[led], "it has a snapshot", |s| s.window.is_some());
+    add(&nodes[led], None);
+    let live = leads(&nodes[led]).state_checksum;
+    nodes[1 - led].kill();
+    nodes[led].stop();
+    assert_eq!(fixture.restore("c", &[])["stateChecksum"], live);
+}
+
+#[test]
 fn an_outage_stops_no_write_and_bounds_the_log() {
     let fixture = Fixture::new();
     let node = fixture.group(&["a"], &[]).remove(0);
@@ -349,6 +367,8 @@ fn an_outage_stops_no_write_and_bounds_the_log() {
     fill(&node, 36);
     let failing = status(&node, "the outage shows", |s| s.error.is_some());
     assert!(failing.unarchived_ms > Some(0));
+    let (_, shown, _) = common::run(&["status", "--admin-url", &node.admin().0]);
+    assert!(shown.contains("backup error on a: "), "{shown}");
     fails(&["backup", "--admin-url", &node.admin().0], "backup store");
     node.report("the log is purged", |r| {
         r.positions.purged > before.positions.applied
@@ -508,6 +528,10 @@ fn scheduled_snapshots_go_to_a_directory_and_a_rolled_back_volume_cannot_overwri
         "new",
     ]);
     assert_eq!(restored["stateChecksum"], live);
+    assert!(restored["timeMs"].as_u64() > first.map(|first| first.at_ms));
+    for private in ["the archive/test", "a", "a/state.redb"] {
+        assert_eq!(fs::metadata(path(private)).unwrap().mode() & 0o007, 0);
+    }
     node.restart(&settings);
     assert_eq!(count(node), 5);
     assert_eq!(

@@ -130,6 +130,22 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
     call_in(&restored[0], "acme/m/add", &none, None);
     assert_eq!(call_in(&restored[0], "acme/q/count", &none, None), 2);
     assert_eq!(call_in(&source[0], "acme/q/count", &none, None), 1);
+
+    // One group is enough to export one of its partitions.
+    let command = [
+        "restore",
+        "--from",
+        &site.archive(),
+        "--data",
+        &site.path("z"),
+    ];
+    common::json(&[&command[..], &["--source=old", "--group=1"]].concat());
+    let scratch = site.start("z", 1);
+    leads(&scratch);
+    site.run(
+        &scratch,
+        &["export", &site.path("acme"), "--partition=acme"],
+    );
 }
 
 #[test]

@@ -222,7 +222,9 @@ fn reason(error: &rustls::Error) -> String {
     };
     match error {
         InvalidCertificate(UnknownIssuer | BadSignature) => {
-            "the certificate is not signed by a trusted CA; check the CA file".into()
+            "the certificate is not signed by a trusted CA; add its CA to --ca-file, or to \
+             ca.crt on a node"
+                .into()
         }
         InvalidCertificate(ExpiredContext { not_after, .. }) => {
             format!("the certificate expired at {}; renew it", date(not_after))
