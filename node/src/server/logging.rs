@@ -1,7 +1,9 @@
 //! Log lines: JSON in a cluster, text for people. Spans carry `request_id`, `member` and
 //! `revision`; whoever opens a span names them that way.
 
-use std::io::IsTerminal;
+mod throttle;
+
+use std::{io::IsTerminal, time::Duration};
 
 use flower_api::TELL_HEADERS;
 use tracing::level_filters::LevelFilter;
@@ -36,7 +38,8 @@ pub fn start(format: LogFormat, filter: &str) -> Result<(), BadFilter> {
         .with_ansi(std::io::stderr().is_terminal());
     let registry = tracing_subscriber::registry()
         .with(filter)
-        .with(no_headers());
+        .with(no_headers())
+        .with(throttle::Throttle::new(Duration::from_secs(5)));
     // A subscriber that is there already (a test's) stays.
     let _kept = match format {
         LogFormat::Json => {
