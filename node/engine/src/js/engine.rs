@@ -16,6 +16,7 @@ use super::{
     host::{self, Slot},
     interrupt::Interrupt,
     meter::{Meter, Stop},
+    plain,
     promises::Promises,
 };
 
@@ -273,7 +274,7 @@ fn prepare(
 ) -> Result<(Handles, Rc<Interrupt>), Error> {
     script(ctx, "locale.js", LOCALE)?.call::<_, ()>((collation::function(ctx)?,))?;
     // Before the prelude, so that it captures the native `JSON.stringify`.
-    let encode = script(ctx, "json.js", JSON)?;
+    let encode: Function = script(ctx, "json.js", JSON)?.call((plain::encoder(ctx)?,))?;
     let prelude: Function = script(ctx, "prelude.js", PRELUDE)?;
     let stamp: Object = prelude.call((
         host::charge(ctx, meter)?,

@@ -1,7 +1,7 @@
-// Evaluates to `encode`, a JSON.stringify that throws instead of losing data. Everything that
+// Returns `encode`, a JSON.stringify that throws instead of losing data. Everything that
 // leaves a handler goes through it: rows, results, keys, range bounds and fault data.
 // The client applies the same rules to arguments.
-(() => {
+(/** @type {(value: unknown) => string | undefined} */ encodePlain) => {
   const { stringify } = JSON;
   const { getPrototypeOf, keys, prototype: plain } = Object;
   const { isArray } = Array;
@@ -60,10 +60,10 @@
     if (value === undefined) return "null";
     if (typeof value === "string") return stringify(value);
     try {
-      return stringify(value, check) ?? "null";
+      return encodePlain(value) ?? stringify(value, check) ?? "null";
     } catch (error) {
       throw error instanceof Loss ? new TypeError(`${context}: ${error.message}`) : error;
     }
   }
   return encode;
-})();
+};

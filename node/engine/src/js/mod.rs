@@ -13,6 +13,7 @@ mod interrupt;
 mod isolate;
 mod meter;
 mod names;
+mod plain;
 mod promises;
 mod stack;
 

@@ -167,9 +167,18 @@
     }
     all(extra) {
       noExtra(extra, "all", FILTER);
-      const rows = [];
-      for (const row of this) rows.push(row);
-      return rows;
+      // The same as iterating, without the cost of a generator.
+      const all = [];
+      const cursor = this.#open(this.#limit);
+      try {
+        for (let text; (text = host.next(cursor, CHUNK)) !== "[]"; ) {
+          const rows = parse(text);
+          for (let i = 0; i < rows.length; i++) all[all.length] = deepFreeze(rows[i]);
+        }
+      } finally {
+        host.close(cursor);
+      }
+      return all;
     }
     count(extra) {
       noExtra(extra, "count", FILTER);
