@@ -124,6 +124,9 @@ pub struct Create {
     /// Its group; by default the one with the fewest partitions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupId>,
+    /// Leaves it without an application, so that no cron schedule writes to it before an import.
+    #[serde(default, rename = "forImport")]
+    pub for_import: bool,
 }
 
 /// Deletes a partition and all its data. The response is its last [`Placement`].

@@ -65,8 +65,13 @@ enum Action {
         /// The group to create it in; by default the one with the fewest partitions.
         #[arg(long)]
         group: Option<u32>,
+        /// Leave it without an application until `flower import`, so that nothing writes to it.
+        #[arg(long)]
+        for_import: bool,
     },
     /// List the partitions, their groups and the state of their deployments.
+    ///
+    /// Exits with 4 if a group is unavailable, because the list is then incomplete.
     List,
     /// Delete a partition and all its data. This cannot be undone.
     Delete {
@@ -92,10 +97,15 @@ pub(super) async fn partition(args: PartitionArgs, output: Output) -> Result<(),
     let (client, at) = args.at.client()?;
     let (placement, done) = match args.action {
         Action::List => return list(&client, &at, output).await,
-        Action::Create { name, group } => {
+        Action::Create {
+            name,
+            group,
+            for_import,
+        } => {
             let call = Create {
                 name,
                 group: group.map(GroupId),
+                for_import,
             };
             (
                 change(&client, &at, path::PARTITIONS, &call).await?,
@@ -181,13 +191,17 @@ async fn list(client: &AdminClient, at: &Endpoint, output: Output) -> Result<(),
             "group {group} is unavailable, so its partitions are not listed"
         ));
     }
-    if output == Output::Json {
-        return print::json(&list);
-    }
     let head = ["NAME", "GROUP", "STATE", "APPLICATION", "DEPLOYMENT"];
-    print::line(
-        print::table(&head, list.partitions.iter().map(row).collect(), head.len()).trim_fmt(),
-    );
+    match output {
+        Output::Json => print::json(&list)?,
+        Output::Text => print::line(
+            print::table(&head, list.partitions.iter().map(row).collect(), head.len()).trim_fmt(),
+        ),
+    }
+    if !list.unavailable.is_empty() {
+        // Returning an error would print a second JSON document.
+        std::process::exit(super::exit::UNREACHABLE.into());
+    }
     Ok(())
 }
 

@@ -54,7 +54,10 @@ impl Service {
                 let create = Command::Change(
                     partition.clone(),
                     reserved.epoch,
-                    Change::Create(reserved.above),
+                    Change::Create {
+                        above: reserved.above,
+                        deploy: !call.for_import,
+                    },
                 );
                 self.run_in(reserved.group, create, deadline).await?;
                 (reserved.group, true)

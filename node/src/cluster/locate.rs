@@ -108,6 +108,7 @@ impl Service {
     }
 
     pub(super) fn all_groups(&self) -> Result<Vec<GroupId>> {
+        self.takes_part()?;
         if self.awaits_addresses() || self.groups.is_stranded() {
             return Err(unavailable(
                 self.group(),

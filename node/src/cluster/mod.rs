@@ -8,6 +8,7 @@ mod background;
 pub(crate) mod groups;
 mod locate;
 mod mover;
+mod restored;
 mod rollout;
 pub(crate) mod rpc;
 

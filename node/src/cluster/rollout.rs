@@ -41,6 +41,8 @@ pub(super) struct GroupStatus {
     failure: Option<(Partition, String)>,
     /// Whether the group has an application in its own `_`.
     standalone: bool,
+    /// For a restored group that is not registered yet, how many groups its source had.
+    source_groups: usize,
 }
 
 /// The state of a rollout across all groups.
@@ -71,11 +73,11 @@ impl Service {
                 .stored(deploy::failed(&partition.within(view)))?
                 .map(|failed| (partition, failed.why));
         }
-        let config = self
-            .stored(catalog::config(view))?
-            .filter(|_| !self.groups.is_stranded());
+        let config = self.stored(catalog::config(view))?.unwrap_or_default();
+        let stranded = self.groups.is_stranded();
         Ok(GroupStatus {
-            version: config.map_or(0, |config| config.version),
+            version: if stranded { 0 } else { config.version },
+            source_groups: if stranded { config.groups.len() } else { 0 },
             counts: self.partitioning(view)?,
             failure,
             standalone: self.stored(deploy::active(view))?.is_some(),
@@ -84,6 +86,7 @@ impl Service {
 
     /// Leader of group 0 only. Registration is permanent, so new groups are checked first.
     pub(crate) async fn set_groups(&self, call: SetGroups, deadline: Mono) -> Result<Done> {
+        self.takes_part()?;
         check_addresses(&call.groups).map_err(invalid)?;
         let cluster = self
             .consensus
@@ -94,20 +97,26 @@ impl Service {
             cluster.ok_or_else(|| conflict("register groups through a node of group 0".into()))?;
         self.act_for(&call.fence, deadline).await?;
         let new = &call.groups[self.groups.addresses()?.len().clamp(1, call.groups.len())..];
+        let mut source_groups = 0;
         for GroupAddresses { group, .. } in new {
-            let status = self
-                .exchange(
+            let status: GroupStatus = self
+                .ask_at(
                     *group,
                     &call.groups,
                     &Request::Status,
                     self.env.clock.mono() + SURVEY,
                 )
                 .await?;
-            if serde_json::from_value(status).is_ok_and(|status: GroupStatus| status.standalone) {
+            source_groups = status.source_groups.max(source_groups);
+            if status.standalone {
                 return Err(conflict(format!(
                     "group {group} has its own application and data; only an empty group can join"
                 )));
             }
+        }
+        if source_groups > 0 {
+            self.check_restored(&call.groups, call.groups.len() >= source_groups, deadline)
+                .await?;
         }
         self.run_here(
             Arc::new(Command::SetGroups(cluster, call.groups.clone())),

@@ -9,7 +9,10 @@ use flower_api::{
     wire::{self, Problem, ReadClass},
 };
 use flower_engine::{
-    partition::{Change, Command, Partition},
+    partition::{
+        Change, Command, Partition,
+        catalog::{List, Tenancy},
+    },
     sequencer::Work,
 };
 use http::{HeaderValue, header::AUTHORIZATION};
@@ -49,6 +52,8 @@ pub(super) enum Request {
     List(String),
     /// A command for the leader.
     Run(Arc<Command>),
+    /// Like `List`, but the raw records, including tombstones.
+    Tenancies(String),
 }
 
 /// The cluster and group that a request is meant for.
@@ -62,7 +67,18 @@ impl Service {
         deadline: Mono,
     ) -> Result<T> {
         let addresses = self.groups.addresses()?;
-        let response = self.exchange(group, &addresses, request, deadline).await?;
+        self.ask_at(group, &addresses, request, deadline).await
+    }
+
+    /// Like [`Self::ask`], with addresses that need not be registered.
+    pub(super) async fn ask_at<T: DeserializeOwned>(
+        &self,
+        group: GroupId,
+        addresses: &[GroupAddresses],
+        request: &Request,
+        deadline: Mono,
+    ) -> Result<T> {
+        let response = self.exchange(group, addresses, request, deadline).await?;
         serde_json::from_value(response)
             .map_err(|why| unavailable(group, &format!("invalid response: {why}")))
     }
@@ -78,7 +94,7 @@ impl Service {
     }
 
     /// Sends a request to any node of a group, and retries until the deadline.
-    pub(super) async fn exchange(
+    async fn exchange(
         &self,
         group: GroupId,
         addresses: &[GroupAddresses],
@@ -194,6 +210,11 @@ impl Service {
             }
             Request::Status => json!(self.group_status(&*fresh().await?)?),
             Request::List(after) => json!(self.list_page(&*fresh().await?, after)?),
+            Request::Tenancies(after) => json!(self.stored(List::Tenancies.page::<Tenancy>(
+                &*fresh().await?,
+                after,
+                1_000
+            ))?),
             Request::Run(command) => {
                 let above = self.settings.admin_above_peer;
                 match self.router.admin_there(PATH, body, origin, above).await {
@@ -206,7 +227,7 @@ impl Service {
 
     /// Runs a command if this node leads.
     pub(super) async fn run_here(&self, command: Arc<Command>, deadline: Mono) -> Result<()> {
-        if let Command::Change(.., Change::Create(_) | Change::Offer | Change::Receive(..)) =
+        if let Command::Change(.., Change::Create { .. } | Change::Offer | Change::Receive(..)) =
             *command
             && let Some(full) = self.storage_full()
         {

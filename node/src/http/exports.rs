@@ -9,11 +9,11 @@ use axum::{
 use bytes::Bytes;
 use flower_api::{
     explain,
-    export::{Import, PAGE_BYTES},
+    export::{Import, PAGE_BYTES, Step},
     limits,
     wire::{Problem, header},
 };
-use http::{HeaderValue, header as standard};
+use http::{HeaderValue, Uri, header as standard};
 use serde::Deserialize;
 
 use super::{
@@ -24,6 +24,7 @@ use super::{
     partitions,
     problem::{malformed, respond, set},
 };
+use crate::group::service::Service;
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -44,13 +45,7 @@ pub(super) async fn export(State(front): State<Front>, request: Request) -> Resp
             Query::try_from_uri(&parts.uri).map_err(|e| malformed(e.to_string()))?;
         let class = explain::class(wanted.read.as_deref()).map_err(malformed)?;
         let service = front.service_for(&parts.uri)?;
-        // Otherwise a backup job from before the first partition would silently omit them.
-        if partitions::scope(&parts.uri)?.is_none() && service.has_named_partitions().await? {
-            return Err(malformed(
-                "this cluster has named partitions, and an export holds only one; choose it with \
-                 --partition NAME, or --partition _ for the default partition",
-            ));
-        }
+        require_scope(&service, &parts.uri).await?;
         service.export(wanted.cells, class, deadline).await
     };
     match opened.await {
@@ -75,16 +70,32 @@ pub(super) async fn import(State(front): State<Front>, request: Request) -> Resp
         bytes: bundle.max(page) + limits::MIB + BODY.bytes,
         setting: "FLOWER_LIMIT_BUNDLE",
     };
+    let uri = request.uri().clone();
     led(
         front,
         request,
         bound,
         |service, bytes, deadline| async move {
             let (call, lines) = split(&bytes)?;
+            if matches!(call.step, Step::Begin(_)) {
+                require_scope(&service, &uri).await?;
+            }
             service.import(call, lines.into(), deadline).await
         },
     )
     .await
+}
+
+/// Once named partitions exist, defaulting to `_` would make an export omit them, and an import
+/// put a tenant's rows in the wrong place and replace everyone's application.
+async fn require_scope(service: &Service, uri: &Uri) -> Result<(), Box<Problem>> {
+    if partitions::scope(uri)?.is_none() && service.has_named_partitions().await? {
+        return Err(malformed(
+            "this cluster has named partitions, and an export holds only one; choose it with \
+             --partition NAME, or --partition _ for the default partition",
+        ));
+    }
+    Ok(())
 }
 
 /// The call on the first line, and the lines after it.

@@ -1,6 +1,6 @@
 //! Restores of clusters with several groups or a recovered quorum. All nodes require TLS.
 
-use flower_api::admin::{AdminApi, Recover};
+use flower_api::admin::{AdminApi, AdminError, Done, Recover};
 use serde_json::{Value, from_value, json};
 
 use crate::{
@@ -74,13 +74,13 @@ fn bootstrap(node: &Node, cluster: &str) -> Value {
     })
 }
 
-fn register(nodes: &[Node; 2]) {
+fn register(nodes: [&Node; 2]) -> Result<Done, AdminError> {
     let groups = [0, 1].map(|group: usize| {
         let at = |offset| format!("{HOST}:{}", nodes[group].base + offset);
         json!({ "group": group, "nodes": [{ "client": at(0), "admin": at(2) }] })
     });
     let call = from_value(json!({ "fence": {}, "groups": groups })).unwrap();
-    wait(nodes[0].admin_client().set_groups(&nodes[0].admin(), &call)).unwrap();
+    wait(nodes[0].admin_client().set_groups(&nodes[0].admin(), &call))
 }
 
 #[test]
@@ -91,7 +91,7 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
         let call = from_value(bootstrap(node, "old")).unwrap();
         wait(node.admin_client().bootstrap(&node.admin(), &call)).unwrap();
     }
-    register(&source);
+    register(source.each_ref()).unwrap();
     site.run(&source[0], &["deploy", &site.path("app.js")]);
     site.run(&source[0], &["partition", "create", "acme", "--group", "1"]);
     call_in(&source[0], "acme/m/add", &none, None);
@@ -126,7 +126,23 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
         assert_eq!(error(2, json!("latest")), None);
         assert_eq!(leads(node).partitioning.unwrap().groups, []);
     }
-    register(&restored);
+
+    // Group 0 from after a move and group 1 from before it would both serve the partition.
+    site.run(&source[0], &["partition", "move", "acme", "--group", "0"]);
+    archived(&source[0]);
+    let late = site.start("late", 0);
+    let call = json!({
+        "bootstrap": bootstrap(&late, "new"), "store": { "url": site.archive() },
+        "source": "old", "groups": 2, "target": "latest",
+    });
+    let call = from_value(call).unwrap();
+    finished(|| wait(late.admin_client().restore(&late.admin(), &call)).unwrap());
+    leads(&late);
+    let error = register([&late, &restored[1]]).unwrap_err().to_string();
+    assert!(error.contains("'acme' is in two groups"), "{error}");
+    drop(late);
+
+    register(restored.each_ref()).unwrap();
     call_in(&restored[0], "acme/m/add", &none, None);
     assert_eq!(call_in(&restored[0], "acme/q/count", &none, None), 2);
     assert_eq!(call_in(&source[0], "acme/q/count", &none, None), 1);

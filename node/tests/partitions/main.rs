@@ -99,7 +99,7 @@ fn identical_keys_and_queries_stay_apart() {
 fn an_export_holds_one_partition() {
     let cluster = Cluster::start(2);
     let (node, file) = (&cluster.nodes[0], cluster.file("export"));
-    for (name, group) in [("a", 1), ("b", 1), ("c", 0), ("copy", 1)] {
+    for (name, group) in [("a", 1), ("b", 1), ("c", 0)] {
         node.ok(&format!("partition create {name} --group {group}"));
     }
     let add = "call add {\"n\":7} --key once --partition";
@@ -109,6 +109,9 @@ fn an_export_holds_one_partition() {
     node.fails(&format!("export {file}"), "--partition");
     node.ok(&format!("export {file} --partition a"));
     node.fails(&format!("import {file} --partition b"), "not-empty");
+    node.fails(&format!("import {file}"), "--partition");
+    node.ok("partition create copy --group 1 --for-import");
+    node.http("POST /v1/p/copy/m/add", &json!({"n": 1}), "no-application");
     for name in ["copy", "_"] {
         node.ok(&format!("import {file} --partition {name}"));
         assert_eq!(node.ok(&format!("{add} {name}"))["replayed"], true);
@@ -228,7 +231,7 @@ fn a_failed_group_affects_only_its_own_partitions() {
             "group-unavailable",
         );
     }
-    assert_eq!(node.ok("partition list")["unavailable"], json!([0]));
+    node.fails("partition list", "group 0 is unavailable");
     let others = &node.ok("status")["otherGroups"];
     assert!(
         others[0]["error"].is_string() && others[1]["formed"] == true,

@@ -37,8 +37,13 @@ pub enum Command {
 /// A step in the life of a partition; see [`State`](super::catalog::State).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum Change {
-    /// Create it, with revisions above this one.
-    Create(Revision),
+    /// Create it.
+    Create {
+        /// Its revisions start above this one.
+        above: Revision,
+        /// Whether it gets the cluster's application now.
+        deploy: bool,
+    },
     /// Delete it.
     Delete,
     /// Source: request a move to this group.
@@ -89,7 +94,7 @@ impl Command {
     pub(crate) fn floor(&self) -> Floor {
         match self {
             Self::Change(.., Change::Activate(floor)) => *floor,
-            Self::Change(.., Change::Create(above)) => Floor {
+            Self::Change(.., Change::Create { above, .. }) => Floor {
                 revision: *above,
                 ..Floor::default()
             },

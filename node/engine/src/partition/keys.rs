@@ -65,10 +65,10 @@ impl Partition {
         if is_metadata(space) {
             return self.prefixed(space, key).into();
         }
-        let key = key.max(ROOT_START);
         match key.strip_prefix(ROOT_START) {
             Some(_) if self.is_root() => key.into(),
             Some(rest) => self.prefixed(space, rest).into(),
+            None if key < ROOT_START => self.name().as_bytes().to_vec().into(),
             None => self.end(space),
         }
     }

@@ -39,7 +39,7 @@ impl Step<'_> {
                 }
                 return Ok(());
             }
-            (Change::Create(_), _) if epoch <= current => return Ok(()),
+            (Change::Create { .. }, _) if epoch <= current => return Ok(()),
             (Change::Activate(_), _) if epoch < current => return Ok(()),
             (Change::Activate(floor), _)
                 if epoch > current || matches!(old, State::Incoming(n) if n != floor.batches) =>
@@ -52,10 +52,11 @@ impl Step<'_> {
                     detail,
                 )));
             }
-            (Change::Create(_) | Change::Offer, _) if epoch > current => {
+            (Change::Create { .. } | Change::Offer, _) if epoch > current => {
                 self.check_vacant(partition, &old)?;
                 match change {
                     Change::Offer => (epoch, State::Incoming(0)),
+                    Change::Create { deploy: false, .. } => (epoch, State::Active(None)),
                     _ => {
                         self.deploy_first(partition)?;
                         (epoch, State::Active(None))

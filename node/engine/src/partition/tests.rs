@@ -11,6 +11,11 @@ use crate::{
     sequencer::Drawn,
 };
 
+const CREATE: Change = Change::Create {
+    above: Revision(0),
+    deploy: true,
+};
+
 fn named(name: &str) -> Partition {
     Partition::new(name).unwrap()
 }
@@ -116,11 +121,7 @@ fn state(group: &MemoryView) -> State {
 /// A group whose partition `a` has this many rows and receipts, and is leaving at epoch 2.
 fn source(rows: u64) -> MemoryView {
     let (mut group, mut patch) = (MemoryView::default(), PatchBuilder::new());
-    for step in [
-        Change::Create(Revision(0)),
-        Change::Move(GroupId(1)),
-        Change::Restart,
-    ] {
+    for step in [CREATE, Change::Move(GroupId(1)), Change::Restart] {
         assert!(change(&mut group, 1, step));
     }
     for n in 0..rows {
@@ -201,9 +202,7 @@ fn delayed_requests_revive_nothing() {
         change(&mut from, 2, Change::Abort(String::new())) && change(&mut to, 2, Change::Discard)
     );
     assert!(!change(&mut to, 2, Change::Offer) && !change(&mut from, 2, Change::Freeze));
-    assert!(
-        change(&mut from, 2, Change::Delete) && change(&mut from, 1, Change::Create(Revision(0)))
-    );
+    assert!(change(&mut from, 2, Change::Delete) && change(&mut from, 1, CREATE));
     assert_eq!(
         (state(&from), state(&to)),
         (State::Deleted, State::Elsewhere)

@@ -248,7 +248,7 @@ pub fn not_empty() -> Problem {
         admin::code::NOT_EMPTY,
         "Database not empty",
         "the database contains rows or receipts, and an import requires an empty one; create a \
-         new partition or cluster",
+         new cluster, or a partition with `flower partition create NAME --for-import`",
     )
 }
 
