@@ -1783,7 +1783,7 @@ spec:
                   mode:
                     description: The stage that all pods have reached.
                     enum:
-                    - Off
+                    - 'Off'
                     - Accept
                     - Dial
                     - Require

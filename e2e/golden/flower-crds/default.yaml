@@ -1785,7 +1785,7 @@ spec:
                   mode:
                     description: The stage that all pods have reached.
                     enum:
-                    - Off
+                    - 'Off'
                     - Accept
                     - Dial
                     - Require

@@ -47,7 +47,9 @@ async fn switch(scene: Scene) -> Result<String> {
     let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
     let steady = Steady::start(&flower).await?;
     let tls = json!({"allowPlaintextClients": true, "caOverlap": "0s"});
-    let on = step("TLS on", change(&flower, json!({"tls": tls}))).await?;
+    flower.change(json!({"tls": tls})).await?;
+    flower.shows("/tls/mode", "Off").await?;
+    let on = step("TLS on", flower.ready(LIMIT)).await?["status"]["tls"].take();
     ensure!(on["mode"] == "Require", "the mode is {}", on["mode"]);
     ensure!(
         flower.reports().await?.is_empty(),

@@ -43,7 +43,23 @@ fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_yaml_ng::Error> 
         edit(&mut crd);
         texts.push(serde_yaml_ng::to_string(&crd)?);
     }
-    Ok(texts.join("---\n"))
+    Ok(texts
+        .join("---\n")
+        .lines()
+        .map(quote_boolean_word)
+        .collect())
+}
+
+/// Kubernetes reads YAML 1.1, in which a bare value such as `Off` is a boolean.
+fn quote_boolean_word(line: &str) -> String {
+    let is_boolean =
+        |word: &str| ["y", "n", "yes", "no", "on", "off"].contains(&&*word.to_lowercase());
+    match line.rsplit_once(' ') {
+        Some((head, word)) if head.ends_with(['-', ':']) && is_boolean(word) => {
+            format!("{head} '{word}'\n")
+        }
+        _ => format!("{line}\n"),
+    }
 }
 
 fn clean(mut crd: Value) -> Value {

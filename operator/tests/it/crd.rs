@@ -43,6 +43,7 @@ fn the_crd_is_small_and_has_no_format_that_kubernetes_does_not_know() {
     let yaml = generate::yaml().expect("YAML");
     assert!(yaml.len() < 200_000, "{} bytes", yaml.len());
     assert!(!yaml.contains("format: uint"), "an unsigned format");
+    assert!(yaml.contains("- 'Off'"), "YAML 1.1 would read it as false");
     let crd = generate::flower_clusters();
     let version = &crd["spec"]["versions"][0];
     assert!(version["subresources"]["scale"].is_object());
