@@ -8,6 +8,7 @@ use flower_api::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Endpoint, Fence, Fork, OfMember, code,
     },
     ids::{ClusterId, MemberId, Revision},
+    partitions,
     report::{ConfigVersion, Lifecycle},
 };
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -464,6 +465,10 @@ fn refused(stage: &Stage<'_>, step: &Step, error: AdminError) -> Result<Acted, E
         return Ok(Acted::Stale(problem.detail));
     }
     if let Step::Deploy { hash } = step {
+        // The bundle is active. The status reports the partitions that rejected it.
+        if problem.code == partitions::code::REJECTED {
+            return Ok(Acted::Done);
+        }
         if problem.code == code::BUILDING {
             return Ok(Acted::Held(Hold::new(Reason::Building, problem.detail)));
         }

@@ -40,6 +40,12 @@ pub(super) fn or_bootstrap(facts: Facts<'_>, cluster: ClusterId, member: MemberI
             "spec.restore was removed before all groups were restored; delete this FlowerCluster and its claims, and restore again",
         );
     }
+    if observed.pods.get(&0).is_some_and(|pod| pod.terminating) {
+        return block(
+            Reason::WaitingForPods,
+            "waiting for the first pod to restart",
+        );
+    }
     // A corrected Secret name or image must reach the pod first.
     if let Some((why, pod)) = rollout::stale(facts, 0).zip(observed.pods.get(&0)) {
         return Verdict::Do(Step::RestartPod {
