@@ -224,14 +224,8 @@ pub fn try_next(paths: &Paths, example: bool) -> Result<()> {
     if example {
         println!("kubectl get flower orders");
         println!("kubectl get pods -l flowerdb.dev/cluster=orders -o wide");
-        println!(
-            "export FLOWER_TOKEN=$(kubectl get secret orders-auth -o jsonpath='{{.data.client}}' | base64 -d | head -n1)"
-        );
-        println!(
-            "export FLOWER_URL=http://$(kubectl get service orders -o jsonpath='{{.spec.clusterIP}}'):7700"
-        );
-        println!("flower call addCustomer '{{\"name\": \"Ada\"}}'");
-        println!("flower query listCustomers");
+        println!("kubectl flower call orders addCustomer '{{\"name\": \"Ada\"}}'");
+        println!("kubectl flower query orders listCustomers");
         println!("kubectl get flower orders -o yaml");
         println!("curl -s 'http://127.0.0.1:{PROMETHEUS_PORT}/api/v1/query?query=up'");
     }

@@ -131,6 +131,7 @@ pub fn link_for_people() -> Result<PathBuf> {
     for (name, program) in [
         ("kubectl", path("kubectl")?),
         ("helm", path("helm")?),
+        ("kubectl-flower", flower.with_file_name("kubectl-flower")),
         ("flower", flower),
     ] {
         let part = folder.join(format!("{name}.part"));
