@@ -4,13 +4,18 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use hyper::server::conn::http1;
+use hyper::{
+    body::Incoming,
+    server::conn::http1,
+    service::{Service, service_fn},
+};
 use hyper_util::rt::TokioIo;
 use s3s::{auth::SimpleAuth, service::S3ServiceBuilder};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, Command};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 use crate::cluster::Scene;
@@ -37,6 +42,8 @@ pub struct S3 {
     process: Option<Child>,
     tasks: JoinSet<()>,
     secret_key: String,
+    /// While true, s3s-fs does not respond to uploads of group 0's snapshots.
+    stall: watch::Sender<bool>,
     folder: TempDir,
 }
 
@@ -62,6 +69,7 @@ impl S3 {
             weed,
             process: None,
             tasks: JoinSet::new(),
+            stall: watch::Sender::new(false),
             secret_key: uuid::Uuid::new_v4().simple().to_string(),
             folder: tempfile::tempdir()?,
         };
@@ -95,6 +103,23 @@ impl S3 {
         Ok(())
     }
 
+    /// Holds or releases snapshot uploads. It has no effect on SeaweedFS.
+    pub fn stall(&self, stalled: bool) {
+        self.stall.send_replace(stalled);
+    }
+
+    /// Waits until an upload is being held, where that is possible.
+    pub async fn stalled(&self) -> Result<()> {
+        wait_for("an upload is held", Duration::from_secs(120), || async {
+            ensure!(
+                self.weed.is_some() || self.stall.receiver_count() > 0,
+                "none has arrived"
+            );
+            Ok(())
+        })
+        .await
+    }
+
     /// Creates a Secret with the credentials, and returns a `store` for a FlowerCluster.
     pub async fn store(&self, scene: &Scene) -> Result<Value> {
         store(scene, "s3", &self.secret_key).await
@@ -108,7 +133,16 @@ impl S3 {
             ACCESS_KEY,
             self.secret_key.as_str(),
         ));
-        let service = builder.build();
+        let (s3, stall) = (builder.build(), self.stall.clone());
+        let service = service_fn(move |request: http::Request<Incoming>| {
+            let (s3, stall) = (s3.clone(), stall.clone());
+            async move {
+                if request.method() == "PUT" && request.uri().path().contains("/g0/r0/parts/") {
+                    stall.subscribe().wait_for(|stalled| !stalled).await.ok();
+                }
+                Service::call(&s3, request).await
+            }
+        });
         let listener = TcpListener::bind((GATEWAY, PORT)).await?;
         self.tasks.spawn(async move {
             let mut connections = JoinSet::new();

@@ -47,7 +47,7 @@ async fn run(scene: Scene, mut server: S3) -> Result<String> {
     let work = Workload::start(&flower, 1, Duration::from_millis(100)).await?;
     let acme = tenant::start(&flower, "acme", 1).await?;
     step("restore drill", flower.shows("/conditions", "DrillPassed")).await?;
-    step("failover during a backup", failover(&flower)).await?;
+    step("failover during a backup", failover(&flower, &server)).await?;
     step("store outage", outage(&flower, &load, &mut server)).await?;
     let (history, acme, load) = (
         work.finish().await?,
@@ -140,11 +140,14 @@ pub async fn reaches(scene: &Scene, name: &str, phases: &[&str]) -> Result<()> {
     .await
 }
 
-async fn failover(flower: &Flower) -> Result<()> {
+async fn failover(flower: &Flower, server: &S3) -> Result<()> {
     let (leader, _) = flower.wait_leader().await?;
+    server.stall(true);
     request(flower, "manual").await?;
     reaches(&flower.scene, "manual", &["Running", "Completed"]).await?;
+    server.stalled().await?;
     flower.kill(&leader).await?;
+    server.stall(false);
     reaches(&flower.scene, "manual", &["Completed"]).await
 }
 

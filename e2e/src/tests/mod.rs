@@ -19,6 +19,7 @@ mod dns_outage;
 mod drained;
 mod etcd_restored;
 mod faults;
+mod group_faults;
 mod groups;
 mod grows;
 mod helm_test;
@@ -108,6 +109,7 @@ pub const ALL: &[Test] = &[
     restarts::TEST,
     watched::TEST,
     groups::TEST,
+    group_faults::TEST,
     hibernation::TEST,
     network_policy::TEST,
     tls::SWITCH,

@@ -88,7 +88,8 @@ async fn run(scene: Scene) -> Result<String> {
     ))
 }
 
-async fn plugin(scene: &Scene, folder: &Path, line: &str) -> Result<String> {
+/// Runs `kubectl flower` in `folder`, with arguments separated by spaces.
+pub async fn plugin(scene: &Scene, folder: &Path, line: &str) -> Result<String> {
     let kubectl = programs::path("kubectl")?;
     let path = std::env::join_paths([target().join("debug"), kubectl.with_file_name("")])?;
     let config = scene.cluster.paths.kubeconfig("admin");

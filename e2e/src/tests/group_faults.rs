@@ -1,0 +1,101 @@
+//! A tenant of group 1 keeps writing while the cluster around it changes and fails.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use nix::sys::signal::Signal;
+use serde_json::{Value, json};
+
+use super::{Test, plugin::plugin};
+use crate::cluster::Scene;
+use crate::flower::{Flower, LEDGER};
+use crate::paths::root;
+use crate::progress::{step, wait_for};
+use crate::tenant;
+use crate::workload::Workload;
+
+/// The test.
+pub const TEST: Test = Test {
+    name: "group-faults",
+    in_ci: false,
+    what: "a tenant writes through a rejected deployment, leader spreading, an outage of group 0 and a scale-down",
+    run: |scene| Box::pin(run(scene)),
+};
+
+const LIMIT: Duration = Duration::from_secs(180);
+
+async fn run(scene: Scene) -> Result<String> {
+    let flower = Flower::new(&scene, "db");
+    flower.apply(json!({"groups": 2})).await?;
+    flower.ready(LIMIT).await?;
+    let work = tenant::start(&flower, "acme", 1).await?;
+    step("rejected deployment", rejected_deployment(&flower)).await?;
+    step("leader spreading", spreading(&flower)).await?;
+    step("group 0 down", outage(&flower, &work)).await?;
+    flower.change(json!({"replicas": 1})).await?;
+    step("scale-down", flower.ready(LIMIT)).await?;
+    work.flows(LIMIT).await?;
+    Ok(format!(
+        "{} writes stored exactly once",
+        work.finish().await?.acknowledged()
+    ))
+}
+
+/// Only the tenant has rows, and they lack the new column.
+async fn rejected_deployment(flower: &Flower) -> Result<()> {
+    flower
+        .bundle(&LEDGER.replacen("client: t.int(),", "client: t.int(), added: t.int(),", 1))
+        .await?;
+    flower.shows("/conditions", "PartitionsFailed").await?;
+    flower.shows("/groups/1/failedPartitions", "1").await?;
+    flower.bundle(LEDGER).await?;
+    flower.ready(LIMIT).await.map(drop)
+}
+
+/// Puts both leaders on one node, and waits for the operator to separate them.
+async fn spreading(flower: &Flower) -> Result<()> {
+    let scene = &flower.scene;
+    let host = |pod: &Value| pod["spec"]["nodeName"].clone();
+    let second = scene.get("Pod", "db-g1-0").await?;
+    let first = flower
+        .pods()
+        .await?
+        .into_iter()
+        .find(|pod| host(pod) == host(&second))
+        .context("the groups share no node")?;
+    let first = first["metadata"]["name"].as_str().context("no name")?;
+    for pod in [first, "db-g1-0"] {
+        plugin(scene, &root(), &format!("promote db {pod}")).await?;
+    }
+    flower
+        .shows("/leaders", &format!("{first},db-g1-0"))
+        .await?;
+    let release = json!({"metadata": {"annotations": {"flowerdb.dev/keep-leader": null}}});
+    scene.merge("Pod", "db-g1-0", &release).await?;
+    wait_for("the leaders are on different nodes", LIMIT, || async {
+        let hosts: Vec<Value> = scene
+            .list("Pod", "flowerdb.dev/role=leader")
+            .await?
+            .iter()
+            .map(host)
+            .collect();
+        ensure!(
+            hosts.len() == 2 && hosts[0] != hosts[1],
+            "they are on {hosts:?}"
+        );
+        Ok(())
+    })
+    .await
+}
+
+async fn outage(flower: &Flower, work: &Workload) -> Result<()> {
+    for ordinal in 0..3 {
+        flower.signal(&flower.pod(ordinal), Signal::SIGSTOP).await?;
+    }
+    flower.shows("/conditions", "group 0: no leader").await?;
+    work.flows(LIMIT).await?;
+    for ordinal in 0..3 {
+        flower.signal(&flower.pod(ordinal), Signal::SIGCONT).await?;
+    }
+    flower.ready(LIMIT).await.map(drop)
+}
