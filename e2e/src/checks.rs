@@ -108,6 +108,10 @@ pub fn searches(seed: u32) -> Vec<Check> {
             format!("{nice} {SIMULATE} --seed {seed} --budget 1800"),
         ),
         Check::new(
+            "moves",
+            format!("JOB_FIRST_SEED={seed} JOB_SEEDS=25 {nice} {TEST} --test jobs tenants"),
+        ),
+        Check::new(
             "differential",
             format!("{steps} {nice} {TEST} --test differential"),
         ),

@@ -157,6 +157,8 @@ fn busy() -> Problem {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use flower_engine::view::MemoryView;
     use flower_store::SimDisk;
 

@@ -83,6 +83,22 @@ fn register(nodes: [&Node; 2]) -> Result<Done, AdminError> {
     wait(nodes[0].admin_client().set_groups(&nodes[0].admin(), &call))
 }
 
+/// Group 0 from after a move and group 1 from before it would both serve the partition.
+fn a_split_partition_is_refused(site: &Site, source: &Node, early: &Node) {
+    site.run(source, &["partition", "move", "acme", "--group", "0"]);
+    archived(source);
+    let late = site.start("late", 0);
+    let call = json!({
+        "bootstrap": bootstrap(&late, "new"), "store": { "url": site.archive() },
+        "source": "old", "groups": 2, "target": "latest",
+    });
+    let call = from_value(call).unwrap();
+    finished(|| wait(late.admin_client().restore(&late.admin(), &call)).unwrap());
+    leads(&late);
+    let error = register([&late, early]).unwrap_err().to_string();
+    assert!(error.contains("'acme' is in two groups"), "{error}");
+}
+
 #[test]
 fn partitions_of_all_groups_are_restored_beside_their_running_source() {
     let (site, none) = (Site::new(), json!({}));
@@ -127,21 +143,7 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
         assert_eq!(leads(node).partitioning.unwrap().groups, []);
     }
 
-    // Group 0 from after a move and group 1 from before it would both serve the partition.
-    site.run(&source[0], &["partition", "move", "acme", "--group", "0"]);
-    archived(&source[0]);
-    let late = site.start("late", 0);
-    let call = json!({
-        "bootstrap": bootstrap(&late, "new"), "store": { "url": site.archive() },
-        "source": "old", "groups": 2, "target": "latest",
-    });
-    let call = from_value(call).unwrap();
-    finished(|| wait(late.admin_client().restore(&late.admin(), &call)).unwrap());
-    leads(&late);
-    let error = register([&late, &restored[1]]).unwrap_err().to_string();
-    assert!(error.contains("'acme' is in two groups"), "{error}");
-    drop(late);
-
+    a_split_partition_is_refused(&site, &source[0], &restored[1]);
     register(restored.each_ref()).unwrap();
     call_in(&restored[0], "acme/m/add", &none, None);
     assert_eq!(call_in(&restored[0], "acme/q/count", &none, None), 2);

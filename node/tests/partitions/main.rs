@@ -46,25 +46,6 @@ fn identical_keys_and_queries_stay_apart() {
         );
     }
 
-    // A watch cannot name another partition's query, or be changed through another partition.
-    let (events, _open) = node.http(
-        "POST /v1/p/_/watch",
-        &json!({"queries": [{"name": "a/total"}]}),
-        "unknown-function",
-    );
-    let id = events
-        .split("\"watch\":\"")
-        .nth(1)
-        .unwrap()
-        .split('"')
-        .next()
-        .unwrap();
-    node.http(
-        &format!("PATCH /v1/p/a/watch/{id}"),
-        &json!({"add": [{"id": "x", "name": "total"}]}),
-        "watch-gone",
-    );
-
     node.ok("partition delete a --confirm a");
     assert!(
         !eventually("the watch ends", || watches[2]
@@ -93,6 +74,30 @@ fn identical_keys_and_queries_stay_apart() {
     for (name, n) in NAMES.into_iter().filter(|(name, _)| *name != "a") {
         assert_eq!(node.call(name, "add", json!({"n": 100})), n + 100);
     }
+}
+
+#[test]
+fn a_watch_cannot_reach_into_another_partition() {
+    let cluster = Cluster::start(1);
+    let node = &cluster.nodes[0];
+    node.ok("partition create a");
+    let (events, _open) = node.http(
+        "POST /v1/p/_/watch",
+        &json!({"queries": [{"name": "a/total"}]}),
+        "unknown-function",
+    );
+    let id = events
+        .split("\"watch\":\"")
+        .nth(1)
+        .unwrap()
+        .split('"')
+        .next()
+        .unwrap();
+    node.http(
+        &format!("PATCH /v1/p/a/watch/{id}"),
+        &json!({"add": [{"id": "x", "name": "total"}]}),
+        "watch-gone",
+    );
 }
 
 #[test]
