@@ -2,12 +2,15 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use flower_api::{
+    GroupId,
     admin::code,
     backup::{Job, Restore, Restored, Target},
     wire::Problem,
 };
+use flower_engine::partition::catalog::{CONFIG, Config};
+use flower_store::Verified;
 use tokio::sync::OwnedMutexGuard;
 
 use super::{
@@ -72,14 +75,17 @@ impl Service {
         // After a crash between installing and bootstrapping, only the latter remains.
         if consensus.view().installed().is_none() {
             let plan = plan(env, call).await?;
-            let ((state, guard), restored) = download(env, consensus, &plan, job).await?;
+            let ((mut state, guard), restored) = download(env, consensus, &plan, job).await?;
             let founder = Founder {
                 member: call.bootstrap.member,
                 address: call.bootstrap.address.clone(),
                 formed: call.bootstrap.size <= 1,
             };
-            let now_ms = env.clock.wall_ms();
-            let detach = move || Detached::new(state, &founder, now_ms);
+            let (now_ms, groups) = (env.clock.wall_ms(), call.groups);
+            let detach = move || {
+                check_groups(&mut state, groups)?;
+                Detached::new(state, &founder, now_ms)
+            };
             let state = env.run_on(LaneId::Backup, detach).await??;
             consensus.install_restored(state, guard).await?;
             job.update(|job| job.restored = Some(restored));
@@ -104,18 +110,31 @@ async fn plan(env: &Env, call: &Restore) -> Result<Plan> {
         .run_on(LaneId::Backup, move || Folder::open(&store))
         .await??;
     let source = catalog::find_source(&root, call.source.as_ref(), &call.bootstrap.cluster).await?;
-    let archived = catalog::groups(&root, &source).await?;
-    let groups = archived.last().map_or(0, |last| last.0.saturating_add(1));
     ensure!(
-        groups <= call.groups,
-        "the source has {groups} groups, but the new cluster has {}; use the same number",
-        call.groups
-    );
-    ensure!(
-        groups <= 1 || !matches!(call.target, Target::Revision(_)),
+        call.groups <= 1 || !matches!(call.target, Target::Revision(_)),
         "each group has its own revisions; restore a cluster of several groups to a time"
     );
-    Plan::new(&root, source, call.bootstrap.group, call.target).await
+    let plan = |group| Plan::new(&root, source.clone(), group, call.target);
+    // Group 0 is restored first and keeps its target, so that must suit all the others too.
+    if call.bootstrap.group == GroupId(0) {
+        for group in (1..call.groups).rev().map(GroupId) {
+            plan(group).await.with_context(|| {
+                format!("cannot restore group {group} (if it was added after the target, start over with fewer groups)")
+            })?;
+        }
+    }
+    plan(call.bootstrap.group).await
+}
+
+/// Fails if the source had more groups at the target. The archive may also hold later ones.
+fn check_groups(state: &mut Verified, groups: u32) -> Result<()> {
+    let config = state.meta(CONFIG)?.map(|bytes| Config::decode(&bytes));
+    let needed = config.transpose()?.map_or(0, |config| config.groups.len());
+    ensure!(
+        needed <= groups as usize,
+        "the source has {needed} groups at the target, but the new cluster has {groups}; use the same number"
+    );
+    Ok(())
 }
 
 /// Carries out `plan` on a running node and reports its progress in `job`.

@@ -1,6 +1,7 @@
 //! Restores of clusters with several groups or a recovered quorum. All nodes require TLS.
 
 use flower_api::admin::{AdminApi, AdminError, Done, Recover};
+use flower_api::backup::Target;
 use serde_json::{Value, from_value, json};
 
 use crate::{
@@ -143,12 +144,6 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
         assert_eq!(leads(node).partitioning.unwrap().groups, []);
     }
 
-    a_split_partition_is_refused(&site, &source[0], &restored[1]);
-    register(restored.each_ref()).unwrap();
-    call_in(&restored[0], "acme/m/add", &none, None);
-    assert_eq!(call_in(&restored[0], "acme/q/count", &none, None), 2);
-    assert_eq!(call_in(&source[0], "acme/q/count", &none, None), 1);
-
     // One group is enough to export one of its partitions.
     let command = [
         "restore",
@@ -164,6 +159,40 @@ fn partitions_of_all_groups_are_restored_beside_their_running_source() {
         &scratch,
         &["export", &site.path("acme"), "--partition=acme"],
     );
+
+    a_split_partition_is_refused(&site, &source[0], &restored[1]);
+    register(restored.each_ref()).unwrap();
+    call_in(&restored[0], "acme/m/add", &none, None);
+    assert_eq!(call_in(&restored[0], "acme/q/count", &none, None), 2);
+    assert_eq!(call_in(&source[0], "acme/q/count", &none, None), 1);
+}
+
+#[test]
+fn a_state_from_before_a_group_was_added_is_restored_without_it() {
+    let (site, none) = (Site::new(), json!({}));
+    let [first, second, new] =
+        [("a", 0), ("b", 1), ("x", 0)].map(|(name, group)| site.start(name, group));
+    form(std::slice::from_ref(&first), APP);
+    call_in(&first, "_/m/add", &none, None);
+    archived(&first);
+    let time = jiff::Timestamp::now().as_millisecond() as u64;
+    let call = from_value(bootstrap(&second, "test")).unwrap();
+    wait(second.admin_client().bootstrap(&second.admin(), &call)).unwrap();
+    register([&first, &second]).unwrap();
+    call_in(&first, "_/m/add", &none, None);
+    archived(&first);
+    archived(&second);
+    let error = |groups: u32| {
+        let call = json!({
+            "bootstrap": bootstrap(&new, "new"), "store": { "url": site.archive() },
+            "groups": groups, "target": Target::TimeMs(time),
+        });
+        let call = from_value(call).unwrap();
+        finished(|| wait(new.admin_client().restore(&new.admin(), &call)).unwrap()).error
+    };
+    assert!(error(2).unwrap().contains("fewer groups"));
+    assert_eq!(error(1), None);
+    assert_eq!(call_in(&new, "_/q/count", &none, None), 1);
 }
 
 #[test]

@@ -35,6 +35,16 @@ pub struct Config {
     pub rollout: u64,
 }
 
+impl Config {
+    /// Parses the value of [`CONFIG`].
+    ///
+    /// # Errors
+    /// If it is corrupt.
+    pub fn decode(bytes: &[u8]) -> Result<Self, ViewError> {
+        decode(bytes)
+    }
+}
+
 /// A group's authoritative record of a partition. It outlives the partition as a tombstone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tenancy {
