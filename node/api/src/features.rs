@@ -14,8 +14,10 @@ impl FeatureLevel {
     pub const JOBS: Self = Self(1);
     /// Named partitions and several groups.
     pub const PARTITIONS: Self = Self(2);
+    /// Access rules, staged deployments, and the extended index and field types.
+    pub const APPLICATIONS: Self = Self(3);
     /// The highest level that this build supports.
-    pub const SUPPORTED: Self = Self::PARTITIONS;
+    pub const SUPPORTED: Self = Self::APPLICATIONS;
 }
 
 impl fmt::Display for FeatureLevel {
@@ -24,6 +26,7 @@ impl fmt::Display for FeatureLevel {
         match *self {
             Self::JOBS => f.write_str(" (timers and queues)"),
             Self::PARTITIONS => f.write_str(" (partitions and groups)"),
+            Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
             _ => Ok(()),
         }
     }

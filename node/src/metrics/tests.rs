@@ -33,11 +33,7 @@ fn deployment() -> DeploymentInfo {
 }
 
 fn report() -> Report {
-    let plan = sizing::split(
-        1 << 30,
-        sizing::CachePolicy::default(),
-        sizing::Workload::default(),
-    );
+    let plan = sizing::split(1 << 30, Default::default(), Default::default());
     Report {
         identity: Identity {
             cluster: None,
