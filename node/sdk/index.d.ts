@@ -264,8 +264,24 @@ export function derived<
   options?: DerivedOptions<Index>,
 ): Derived<Name, K, T extends OptionalType<infer V> ? V | null : ValueOf<T>, Index>;
 
+/** An end user with a verified token. */
+export interface User {
+  readonly kind: "user";
+  /** The token's `sub` claim. */
+  readonly id: string;
+  /** The token's claims, except `exp`, `iat`, `nbf` and `jti`. */
+  readonly claims: Readonly<Record<string, unknown>>;
+}
+
+/** The origin of a call. `service` covers the client token, the admin token and timers. */
+export type Caller =
+  | User
+  | { readonly kind: "anonymous" | "service"; readonly id: null; readonly claims: User["claims"] };
+
 /** The database in a query: tables, derived values and the time of the call. */
 export type Db = {
+  /** A query that reads this is evaluated and cached separately for each user. */
+  readonly caller: Caller;
   get: Get;
   /** Milliseconds since 1970; the same throughout the call. */
   readonly now: number;
@@ -274,6 +290,7 @@ export type Db = {
 
 /** The database in a mutation. Reads, including derived values, reflect its own writes. */
 export type Tx = {
+  readonly caller: Caller;
   get: Get;
   /** Milliseconds since 1970: the time of the mutation. */
   readonly now: number;
@@ -292,6 +309,10 @@ export interface Definition<A extends Fields, R> {
   returns?: Type<R>;
   /** Faults that clients see, with their HTTP status (400 to 599). */
   errors?: Record<string, number>;
+  /** The end users who may call it; none by default. The client token may always call it. */
+  allow?: "anyone" | "users" | ((caller: User, args: ObjectOf<A>, db: Db) => boolean);
+  /** Requires the admin token. */
+  internal?: boolean;
 }
 
 /** A declared function; export it under its name. */

@@ -229,6 +229,20 @@ export function derived(name, key, value, handler, options = {}) {
   return made;
 }
 
+/**
+ * Validates a function's access options and returns their manifest form.
+ * @param {string} kind
+ * @param {{ allow?: unknown, internal?: unknown }} definition
+ */
+function accessOf(kind, { allow, internal = false }) {
+  if (typeof allow !== "function" && ![undefined, "anyone", "users"].includes(allow)) {
+    throw new TypeError(`${kind}: allow must be "anyone", "users" or a function (caller, args, db) => boolean`);
+  }
+  if (typeof internal !== "boolean") throw new TypeError(`${kind}: internal must be true or false`);
+  if (internal && allow) throw new TypeError(`${kind}: an internal function cannot declare allow`);
+  return { allow: typeof allow === "function" ? "rule" : allow, internal };
+}
+
 function declareFunction(kind, definition, handler) {
   if (typeof definition === "function" && handler === undefined) {
     handler = definition;
@@ -237,17 +251,17 @@ function declareFunction(kind, definition, handler) {
   if (!isObject(definition) || typeof handler !== "function") {
     throw new TypeError(`${kind}({ args, returns, errors }, handler): a handler is missing`);
   }
-  refuseUnknown(definition, ["args", "returns", "errors"], kind);
-  const { args, returns, errors } = definition;
+  refuseUnknown(definition, ["args", "returns", "errors", "allow", "internal"], kind);
+  const { args, returns, errors, allow } = definition;
   checkPlain(errors, `the errors of a ${kind}`);
   if (args instanceof Type && args.wrong !== undefined && !sealed) problems.push(`args: ${args.wrong}`);
-  const spec = { kind, errors: { ...errors } };
+  const spec = { kind, errors: { ...errors }, ...accessOf(kind, definition) };
   if (args !== undefined) {
     spec.args =
       args instanceof Type ? args.spec : { type: "record", fields: fieldsOf(args, "args") };
   }
   if (returns !== undefined) spec.returns = specOf(returns, "returns");
-  const made = Object.freeze({ [KIND]: kind, spec: Object.freeze(spec), handler });
+  const made = Object.freeze({ [KIND]: kind, spec: Object.freeze(spec), handler, allow });
   if (!sealed) declaredFunctions.push(made);
   return made;
 }

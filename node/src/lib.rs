@@ -14,6 +14,7 @@ pub mod metrics;
 pub mod net;
 pub mod partition;
 pub mod server;
+pub mod users;
 pub mod workers;
 
 // Module paths of the first release. `tests/released/paths.rs` checks that they resolve.

@@ -1,6 +1,7 @@
 //! Types that nodes, operator and tools share: identities, the wire API, the admin API, the
 //! split of memory, limits and manifests. No I/O and no tokio here.
 
+pub mod access;
 pub mod admin;
 pub mod backup;
 pub mod capacity;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{features::FeatureLevel, jobs::Declaration};
+use crate::{access::Allow, features::FeatureLevel, jobs::Declaration};
 
 /// The declarations of a bundle.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -26,6 +26,13 @@ pub struct Manifest {
 impl Manifest {
     /// The feature level that a group needs to run the bundle.
     pub fn feature_level(&self) -> FeatureLevel {
+        if self
+            .functions
+            .values()
+            .any(|function| function.allow.is_some() || function.internal)
+        {
+            return FeatureLevel::APPLICATIONS;
+        }
         match self.jobs.is_empty() {
             true => FeatureLevel::BASE,
             false => FeatureLevel::JOBS,
@@ -187,4 +194,10 @@ pub struct Function {
     /// Declared faults by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub errors: BTreeMap<String, u16>,
+    /// The end users who may call it; none if absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allow: Option<Allow>,
+    /// Whether calling it requires the admin token.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub internal: bool,
 }

@@ -1,5 +1,6 @@
 //! Transactions: cursors, read sets, write sets and receipts.
 
+mod caller;
 pub(crate) mod cursor;
 pub(crate) mod moments;
 pub mod reads;

@@ -77,6 +77,7 @@ impl Bench {
 
 fn mutate(key: &str, args: &str) -> Work {
     Work::Mutate(Mutation {
+        caller: Default::default(),
         scope: Scope {
             partition: "_".into(),
             subject: "client".into(),

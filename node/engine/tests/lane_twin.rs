@@ -270,6 +270,7 @@ impl World {
                 self.step(Event::Arrived {
                     ticket,
                     work: Work::Mutate(Mutation {
+                        caller: Default::default(),
                         scope: scope(),
                         key: format!("k{key}").parse().unwrap(),
                         minted: false,

@@ -37,6 +37,7 @@ mod recover;
 mod restore;
 mod status;
 mod target;
+mod token;
 mod watch;
 
 pub use failure::{Failure, exit};
@@ -100,6 +101,8 @@ enum Command {
     Query(call::QueryArgs),
     /// Print a query's result each time it changes, until interrupted.
     Watch(watch::WatchArgs),
+    /// Print a test token for an end user. Only `flower dev` accepts it.
+    Token(token::TokenArgs),
     /// Show the dependencies of a derived value, or the reads and resource use of a query.
     #[command(subcommand)]
     Explain(explain::Explain),
@@ -204,6 +207,7 @@ pub fn run() -> ExitCode {
         Command::Call(args) => block_on(call::call(args, output)),
         Command::Query(args) => block_on(call::query(args, output)),
         Command::Watch(args) => block_on(watch::watch(args, output)),
+        Command::Token(args) => token::token(args, output),
         Command::Bench(args) => bench::bench(args, output),
         Command::Explain(what) => block_on(explain::explain(what, output)),
         Command::Timers(args) => block_on(jobs::jobs(Kind::Timer, args, output)),

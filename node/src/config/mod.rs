@@ -16,6 +16,7 @@ mod cors;
 mod environment;
 mod given;
 mod table;
+mod users;
 mod value;
 
 pub use cors::CorsOrigins;
@@ -209,6 +210,8 @@ pub struct Config {
     pub watches: WatchLimits,
     /// Origins whose pages may call.
     pub cors: CorsOrigins,
+    /// End users and anonymous callers.
+    pub users: crate::users::UserSettings,
     /// Bounds of calls.
     pub limits: CallLimits,
 }
@@ -286,6 +289,7 @@ impl Config {
             query_cache_bytes: read.bytes_if_given("query-cache-bytes", sizing::QUERY_CACHE),
             watches: watch_limits(&mut read),
             cors: cors(&mut read),
+            users: users::read(&mut read),
             limits: call_limits(&mut read),
         };
         read.finish(config)

@@ -247,6 +247,61 @@ pub const SETTINGS: &[Setting] = &[
          `flower dev`",
     ),
     setting(
+        "jwt-issuer",
+        "TEXT",
+        "",
+        "Required `iss` claim of end-user tokens; without it, none are accepted",
+    ),
+    setting(
+        "jwt-audience",
+        "TEXT",
+        "",
+        "Required `aud` claim of end-user tokens",
+    ),
+    setting(
+        "jwt-jwks-url",
+        "URL",
+        "",
+        "The identity provider's JWKS endpoint",
+    ),
+    setting(
+        "jwt-keys-file",
+        "FILE",
+        "",
+        "A JWKS or PEM public keys, instead of an endpoint; reloaded when it changes",
+    ),
+    setting(
+        "jwt-partition-claim",
+        "NAME",
+        "partition",
+        "Claim that names a user's partitions; a token without it is limited to `_`",
+    ),
+    setting(
+        "anonymous",
+        "MODE",
+        "auto",
+        "Whether callers without a token may use functions that allow anyone: true, false, or \
+         auto, which is true if an issuer is set",
+    ),
+    setting(
+        "client-address-header",
+        "NAME",
+        "",
+        "Header whose last value is an anonymous client's address, such as X-Forwarded-For",
+    ),
+    setting(
+        "limit-caller-rate",
+        "NUMBER",
+        "100",
+        "Requests per second for each end user or anonymous address",
+    ),
+    setting(
+        "limit-caller-watches",
+        "NUMBER",
+        "100",
+        "Open watch streams for each end user or anonymous address",
+    ),
+    setting(
         "watch-heartbeat-ms",
         "MILLISECONDS",
         "10000",

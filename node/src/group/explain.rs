@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use flower_api::{
     Revision,
+    access::Caller,
     explain::{AskCell, AskQuery, Budget, CellExplained, QueryExplained, class},
     wire::{Problem, code},
 };
@@ -84,7 +85,7 @@ impl Service {
                 view: view.clone(),
                 stamp,
             };
-            let ended = isolates.evaluate(call, deadline);
+            let ended = isolates.evaluate_as(Caller::Admin, call, deadline);
             let micros = (clock.mono() - begun).as_micros() as u64;
             let ended = match ended {
                 Ok(done) => Ok((done.result.len() as u64, done.cost, done.reads)),

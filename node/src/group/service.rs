@@ -93,6 +93,8 @@ pub struct ServeSettings {
     pub watches: WatchLimits,
     /// Origins whose pages may call.
     pub cors: CorsOrigins,
+    /// End users and anonymous callers.
+    pub users: crate::users::UserSettings,
 }
 
 impl Default for ServeSettings {
@@ -116,6 +118,7 @@ impl Default for ServeSettings {
             query_cache_bytes: limits::QUERY_CACHE_BYTES,
             watches: WatchLimits::default(),
             cors: CorsOrigins::default(),
+            users: Default::default(),
         }
     }
 }
@@ -140,6 +143,7 @@ impl From<&crate::config::Config> for ServeSettings {
             http_idle_timeout: Duration::from_millis(config.http_idle_timeout_ms),
             watches: config.watches,
             cors: config.cors.clone(),
+            users: config.users.clone(),
             ..Self::default()
         }
     }

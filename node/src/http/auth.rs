@@ -1,7 +1,6 @@
 //! Tokens for the client and admin APIs and the secrets that peers prove to each other: read
 //! from a directory with the files `client`, `admin` and `peer`, each one token a line, and
-//! read again when they change. Decides nothing about functions or partitions; that seam
-//! (`allow` per function) is [`Subject`].
+//! read again when they change. End-user tokens are handled in [`crate::users`].
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -27,7 +26,7 @@ pub enum Api {
 }
 
 /// Who calls. All tokens of one kind are one subject, so that a rotation does not change the
-/// scope of idempotency keys; identities of users come later.
+/// scope of idempotency keys.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Subject(pub &'static str);
 
@@ -184,7 +183,7 @@ impl crate::consensus::PeerSecrets for Tokens {
 }
 
 /// The token of a `Bearer` header; the scheme's case does not matter (RFC 9110).
-fn bearer(header: &[u8]) -> Option<&[u8]> {
+pub(super) fn bearer(header: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = header.split_at_checked(7)?;
     scheme
         .eq_ignore_ascii_case(b"bearer ")

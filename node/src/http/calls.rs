@@ -32,6 +32,7 @@ use super::{
     Front,
     auth::Api,
     body::Bound,
+    callers::{self, Identity},
     cors, mutation, names,
     problem::{malformed, method_not_allowed, not_found, only, respond},
     proxy::{Proxy, is_local},
@@ -110,8 +111,12 @@ fn kind_of_call(path: &str) -> Option<&str> {
     (!partition.is_empty() && !name.is_empty() && !name.contains('/')).then_some(kind)
 }
 
-fn routes(front: Front) -> Router {
-    Router::new()
+pub(super) fn routes(front: Front) -> Router {
+    let mut router = Router::new();
+    if front.0.tokens.are_off() {
+        router = router.route("/v1/dev/token", post(callers::dev_token));
+    }
+    router
         .route(
             "/v1/p/{partition}/q/{name}",
             get(query::query).post(query::query),
@@ -144,7 +149,7 @@ pub(super) struct Call {
     pub(super) parts: Parts,
     pub(super) partition: Partition,
     pub(super) id: String,
-    pub(super) subject: &'static str,
+    pub(super) identity: Identity,
     pub(super) deadline: Mono,
 }
 
@@ -157,7 +162,12 @@ impl Call {
     }
 
     /// The response of another group, or `None` if the call must run here with `body`.
-    async fn proxy(&self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
+    async fn proxy(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
+        if let Some(credentials) = self.identity.forwarded(&self.front, &self.parts) {
+            self.parts
+                .headers
+                .insert(standard::AUTHORIZATION, credentials);
+        }
         let service = self.service()?;
         let (bytes, _share) = self.body(std::mem::take(body)).await?;
         *body = Body::from(bytes.clone());
@@ -218,7 +228,7 @@ impl Call {
     pub(super) fn origin(&self) -> Origin {
         Origin {
             request_id: self.id.clone(),
-            authorization: self.parts.headers.get(standard::AUTHORIZATION).cloned(),
+            authorization: self.identity.forwarded(&self.front, &self.parts),
             forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
             deadline: self.deadline,
         }
@@ -276,7 +286,8 @@ pub(super) async fn serve(
         _ => span(&id, &uri),
     };
     let answer = async {
-        let call = prepare(&front, parts, &id)?;
+        let identity = front.identify(&parts).await?;
+        let mut call = prepare(&front, identity, parts, &id)?;
         if !call.is_local()?
             && let Some(response) = Box::pin(call.proxy(&mut body)).await?
         {
@@ -324,10 +335,15 @@ where
     }
 }
 
-fn prepare(front: &Front, parts: Parts, id: &str) -> Result<Call, Box<Problem>> {
-    let subject = front.authenticate(Api::Client, &parts.headers)?;
+fn prepare(
+    front: &Front,
+    identity: Identity,
+    parts: Parts,
+    id: &str,
+) -> Result<Call, Box<Problem>> {
     let partition = parts.uri.path().split('/').nth(3).unwrap_or_default();
     let partition = crate::partition::parse(partition)?;
+    identity.check_partition(front, &partition)?;
     let mut deadline = front.deadline();
     let left = parts.headers.get(names::DEADLINE_MS);
     if let Some(left) = left
@@ -341,7 +357,7 @@ fn prepare(front: &Front, parts: Parts, id: &str) -> Result<Call, Box<Problem>> 
         parts,
         partition,
         id: id.to_owned(),
-        subject: subject.0,
+        identity,
         deadline,
     })
 }

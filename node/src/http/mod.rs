@@ -7,6 +7,7 @@ mod args;
 pub mod auth;
 mod backup;
 mod body;
+mod callers;
 mod calls;
 mod capacity;
 mod cors;
@@ -16,6 +17,7 @@ mod fork;
 mod guests;
 mod head_timer;
 mod health;
+mod hop;
 mod jobs;
 mod mutation;
 mod names;
@@ -74,6 +76,7 @@ pub struct Front(Arc<Inner>);
 struct Inner {
     env: Env,
     tokens: Arc<Tokens>,
+    callers: callers::Callers,
     metrics: Arc<Metrics>,
     settings: ServeSettings,
     stage: ArcSwap<Stage>,
@@ -102,6 +105,7 @@ impl Front {
         let front = Self(Arc::new(Inner {
             env: env.clone(),
             tokens,
+            callers: callers::Callers::start(env, &settings.users),
             metrics,
             settings,
             stage: ArcSwap::from_pointee(Stage::Opening),
@@ -152,7 +156,8 @@ impl Front {
         });
         let plain = api == Api::Client && self.0.settings.cors.is_none();
         let front = self.clone();
-        Arc::new(move |request| {
+        let admin_calls = (api == Api::Admin).then(|| calls::routes(self.clone()));
+        Arc::new(move |mut request, peer| {
             let plaintext = request.extensions().get::<plaintext::Plaintext>();
             if let Some(problem) = plaintext.and_then(|p| p.refusal(request.uri().path())) {
                 let id = front.request_id(&request.into_parts().0);
@@ -161,6 +166,13 @@ impl Front {
             if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.judge(&request)) {
                 let id = front.request_id(&request.into_parts().0);
                 return Box::pin(std::future::ready(problem::respond(*problem, &id)));
+            }
+            match &admin_calls {
+                Some(routes) if callers::rewrite_admin_call(&mut request) => {
+                    return calls::dispatch(None, routes, request);
+                }
+                Some(_) => {}
+                None => front.note_source(&mut request, peer),
             }
             calls::dispatch(plain.then_some(&front), &router, request)
         })

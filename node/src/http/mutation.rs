@@ -9,6 +9,7 @@ use axum::{
 };
 use flower_api::{
     Revision,
+    access::{Caller, unauthenticated},
     wire::{Problem, code, header},
 };
 use flower_engine::{
@@ -51,13 +52,21 @@ async fn run_mutation(call: Call, body: Body) -> Answer {
     let name = call.function()?;
     let key = call.header(&names::IDEMPOTENCY_KEY)?.unwrap_or_default();
     let key: IdempotencyKey = key.parse()?;
+    let caller = call.identity.caller();
+    // Anonymous callers share one scope, so only unguessable keys keep their receipts apart.
+    if caller == Caller::Anonymous && uuid::Uuid::try_parse(key.as_str().trim_matches('"')).is_err()
+    {
+        return Err(malformed(
+            "an anonymous caller's Idempotency-Key must be a random UUID",
+        ));
+    }
     let (args, share) = args::read(&call, body).await?;
     let fingerprint = Fingerprint::of(&name, &args)
         .map_err(|e| malformed(format!("the arguments are not valid JSON: {e}")))?;
     let service = call.service()?;
     let scope = Scope {
         partition: call.partition.name().to_owned(),
-        subject: call.subject.to_owned(),
+        subject: call.identity.subject().to_owned(),
     };
     let minted = call.parts.headers.contains_key(names::KEY_MINTED);
     if service.router.leads()
@@ -76,6 +85,7 @@ async fn run_mutation(call: Call, body: Body) -> Answer {
         name,
         args: Arc::from(args),
         fingerprint,
+        caller,
     };
     let origin = call.origin();
     match service.router.mutate(wanted, &share, &origin).await? {
@@ -135,10 +145,15 @@ pub(super) async fn receipt(State(front): State<Front>, request: Request) -> Res
 }
 
 async fn run_receipt(call: Call, _: Body) -> Answer {
+    if call.identity.caller() == Caller::Anonymous {
+        return Err(Box::new(unauthenticated(
+            "anonymous callers cannot read receipts; repeat the mutation with the same key",
+        )));
+    }
     let key: IdempotencyKey = call.last_segment()?.parse()?;
     let scope = Scope {
         partition: call.partition.name().to_owned(),
-        subject: call.subject.to_owned(),
+        subject: call.identity.subject().to_owned(),
     };
     let service = call.service()?;
     let origin = call.origin();

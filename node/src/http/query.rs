@@ -38,7 +38,7 @@ async fn run_query(call: Call, body: Body) -> Answer {
     if let ReadClass::Session { min } = &mut class {
         *min = call.session_floor(&service, *min);
     }
-    let key = Key::new(&call.partition, &name, args);
+    let key = Key::new(&call.partition, &name, args).for_caller(call.identity.caller());
     let answer = match service.reader.cached(&key, class) {
         Some(answer) => answer,
         None => {

@@ -4,7 +4,7 @@
 use std::{
     convert::Infallible,
     io,
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     pin::Pin,
     sync::{
         Arc,
@@ -73,7 +73,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const FIRST_BYTES: usize = 24;
 
 /// Responds to the requests of one port.
-pub(super) type Handler = Arc<dyn Fn(Request<Body>) -> Fut<'static, Response> + Send + Sync>;
+pub(super) type Handler =
+    Arc<dyn Fn(Request<Body>, IpAddr) -> Fut<'static, Response> + Send + Sync>;
 
 /// Both ports' connections.
 pub(super) struct Doors {
@@ -135,6 +136,7 @@ impl Doors {
                 };
                 let connection = Connection {
                     env: world.clone(),
+                    peer: from.ip(),
                     stall,
                     idle_timeout,
                     handler: handler.clone(),
@@ -178,6 +180,7 @@ impl Doors {
 
 /// What is needed to serve one connection.
 struct Connection {
+    peer: IpAddr,
     env: Env,
     stall: Duration,
     idle_timeout: Duration,
@@ -223,7 +226,7 @@ impl Connection {
                 request.extensions_mut().insert(marker.clone());
             }
             let (answers, call) = (self.reader.clone(), self.seat.call());
-            let answer = (self.handler)(request.map(Body::new));
+            let answer = (self.handler)(request.map(Body::new), self.peer);
             async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await))) }
         });
         let connection = builder(timer)

@@ -11,23 +11,22 @@ use axum::{
 use bytes::Bytes;
 use flower_api::{
     Revision,
+    access::Caller,
     watch::{Change, Open, Patched, Query, WatchId},
     wire::{Problem, ReadClass, code, header},
 };
 use flower_engine::partition::Partition;
-use http::{HeaderMap, HeaderValue, Method, StatusCode, header as standard};
+use http::{HeaderValue, Method, StatusCode, header as standard};
 
 use super::{
-    Front, args,
-    auth::Api,
-    body,
+    Front, args, body,
     calls::{Answer, Call, json, passed_on, serve},
     problem::{malformed, respond, set},
 };
 use crate::partition::read::{
     query::canonical,
     shared::{hub::Ask, key::Key},
-    watch::{self, Allowed, Wanted},
+    watch::{self, Wanted},
 };
 
 /// Longest id of a query within a watch.
@@ -49,6 +48,7 @@ async fn run_open(call: Call, body: Body) -> Answer {
     if service.watches.is_closing() {
         return Err(Box::new(watch::stopping()));
     }
+    let allowed = call.identity.admit_watch(&call.front, &call.parts)?;
     if let Err(wait) = service.watches.admit() {
         return Ok(too_many(wait, &call.id));
     }
@@ -57,7 +57,12 @@ async fn run_open(call: Call, body: Body) -> Answer {
     let wanted: Open = body::json(&bytes)?;
     // Short queries take up many times their bytes of the body: nobody waits with too many.
     service.watches.takes(wanted.queries.len())?;
-    let asks = asks(&call.partition, &wanted.queries, true)?;
+    let asks = asks(
+        &call.partition,
+        &call.identity.caller(),
+        &wanted.queries,
+        true,
+    )?;
     // Whoever was told a revision never goes back behind it, on whichever node.
     let class = ReadClass::Session { min: from };
     let view = service
@@ -67,11 +72,11 @@ async fn run_open(call: Call, body: Body) -> Answer {
     service.queries.deployment_of(&call.partition, &view)?;
     drop(view);
     let (id, stream) = service.watches.open_in(
-        call.partition.clone(),
+        (call.partition.clone(), call.identity.caller()),
         Wanted {
             asks,
             from,
-            allowed: allowed(&call),
+            allowed,
         },
     )?;
     let mut response = Response::new(Body::new(stream));
@@ -100,8 +105,19 @@ async fn run_change(call: Call, body: Body) -> Answer {
         return pass_on(&call, id, bytes).await;
     }
     let change: Change = body::json(&bytes)?;
-    let add = asks(&call.partition, &change.add, false)?;
-    if !service.watches.is_in(id, &call.partition) {
+    let caller = call.identity.caller();
+    let opener = service
+        .watches
+        .opener(id, &call.partition)
+        .filter(|opener| *opener == caller);
+    // The opener's copy of the claims is shared by all queries of the watch.
+    let add = asks(
+        &call.partition,
+        opener.as_ref().unwrap_or(&caller),
+        &change.add,
+        false,
+    )?;
+    if opener.is_none() {
         return Err(Box::new(watch::gone()));
     }
     let remove: Vec<Arc<str>> = change.remove.iter().map(|id| id.as_str().into()).collect();
@@ -159,16 +175,6 @@ async fn pass_on(call: &Call, id: WatchId, bytes: Bytes) -> Answer {
     }
 }
 
-/// Asked for as long as the watch is open: a token that is taken back ends it.
-fn allowed(call: &Call) -> Allowed {
-    let front = call.front.clone();
-    // All else is not kept for so long.
-    let token = call.parts.headers.get(standard::AUTHORIZATION);
-    let token = token.map(|token| (standard::AUTHORIZATION, token.clone()));
-    let given: HeaderMap = token.into_iter().collect();
-    Arc::new(move || front.authenticate(Api::Client, &given).map(drop))
-}
-
 /// The revision up to which the client has everything.
 fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
     let Some(text) = call.header(&http::HeaderName::from_static("last-event-id"))? else {
@@ -185,7 +191,12 @@ fn last_event(call: &Call) -> Result<Revision, Box<Problem>> {
 }
 
 /// The queries, checked. Without an id they have their place, where `placed`.
-fn asks(partition: &Partition, queries: &[Query], placed: bool) -> Result<Vec<Ask>, Box<Problem>> {
+fn asks(
+    partition: &Partition,
+    caller: &Caller,
+    queries: &[Query],
+    placed: bool,
+) -> Result<Vec<Ask>, Box<Problem>> {
     let ask = |(at, query): (usize, &Query)| {
         let id = match &query.id {
             Some(id) if (1..=ID_CHARS).contains(&id.len()) => id.clone(),
@@ -203,7 +214,7 @@ fn asks(partition: &Partition, queries: &[Query], placed: bool) -> Result<Vec<As
         let has = query.etag.as_ref().filter(|tag| tag.len() <= ETAG_CHARS);
         Ok(Ask {
             id: id.into(),
-            key: Key::new(partition, &query.name, args),
+            key: Key::new(partition, &query.name, args).for_caller(caller.clone()),
             // What is no tag of ours is a result that the client does not have.
             has: has.and_then(|tag| tag.parse().ok()),
         })

@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicBool, AtomicU64, Ordering},
 };
 
-use flower_api::{Revision, wire::code};
+use flower_api::{Revision, access::Caller, wire::code};
 use flower_engine::{
     BundleError, CallError, Cost, Deadline, Deployment, Evaluated, Isolate, Limits, PatchBuilder,
     ReadSet, Stamp, View, ViewError,
@@ -106,7 +106,7 @@ impl Isolates {
         }
     }
 
-    /// Evaluates a call.
+    /// Evaluates a call for [`Caller::Service`].
     ///
     /// # Errors
     /// See [`CallError`].
@@ -115,9 +115,19 @@ impl Isolates {
         call: Call<'_>,
         deadline: &Deadline,
     ) -> Result<Evaluated, CallError> {
+        self.evaluate_as(Caller::Service, call, deadline)
+    }
+
+    pub(crate) fn evaluate_as(
+        &mut self,
+        caller: Caller,
+        call: Call<'_>,
+        deadline: &Deadline,
+    ) -> Result<Evaluated, CallError> {
         *self.desk.bundle.lock() = Some(call.hash.to_owned());
         let tells = self.desk.tells.load(Ordering::Relaxed);
         let isolate = self.isolate(&*call.view, call.hash)?;
+        isolate.set_caller(caller);
         let evaluate = match call.purpose {
             Purpose::Query => Isolate::query,
             Purpose::Mutation => Isolate::mutate,

@@ -105,6 +105,8 @@ pub(super) fn functions<'js>(
             db.job(&name, &method, &value, &options)
         }
     );
+    acts!(host, ctx, slot, "caller", |db| db.read_caller());
+    acts!(host, ctx, slot, "deny", |db, name: String| db.deny(&name));
     // Cached, because thousands of cells can fail at the same call site.
     let messages = RefCell::new(BTreeMap::new());
     acts!(host, ctx, slot, "notAFunction", |db, stack: String| {

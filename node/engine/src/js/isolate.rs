@@ -6,6 +6,7 @@ mod timers;
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
 use flower_api::{
+    access::Caller,
     limits,
     manifest::{FunctionKind, Manifest},
     wire::code,
@@ -52,6 +53,7 @@ pub struct Isolate {
     limits: Limits,
     calls: u32,
     wall_ms: Option<u64>,
+    caller: Caller,
     spent: bool,
     thrown: Option<String>,
     failed_reads: Option<ReadSet>,
@@ -79,6 +81,7 @@ impl Isolate {
             limits: *limits,
             calls: 0,
             wall_ms: None,
+            caller: Caller::Service,
             spent: false,
             thrown: None,
             failed_reads: None,
@@ -101,6 +104,11 @@ impl Isolate {
             self.layout = layout;
         }
         Ok(())
+    }
+
+    /// Sets the caller of the next query or mutation only. The default is [`Caller::Service`].
+    pub fn set_caller(&mut self, caller: Caller) {
+        self.caller = caller;
     }
 
     /// Evaluates a query. An empty text stands for no arguments.
@@ -144,11 +152,16 @@ impl Isolate {
     ) -> Result<Evaluated, CallError> {
         self.forget_failure();
         let deployment = Arc::clone(&self.deployment);
+        let caller = std::mem::take(&mut self.caller);
+        if let Some(problem) = caller.denial(name, deployment.manifest.functions.get(name)) {
+            return Err(CallError::Refused(problem));
+        }
         let function = calls::find(&deployment.manifest, kind, name)?;
         let args = if args.is_empty() { "{}" } else { args };
         calls::check_args(name, function, args, &self.limits)?;
         let writable = kind == FunctionKind::Mutation;
-        let transaction = self.begin(view, stamp, deadline, writable);
+        let mut transaction = self.begin(view, stamp, deadline, writable);
+        transaction.caller = caller;
         let (outcome, running) = self.run(transaction, deadline, |engine| {
             engine.invoke(kind, name, args, stamp)
         });

@@ -429,6 +429,25 @@
   }
   const timers = (sdk) => sdk.declared().jobs.filter(({ handler }) => handler);
 
+  // Cleared before every call.
+  let knownCaller;
+  function caller() {
+    const text = host.caller();
+    if (text[0] !== "{") return deepFreeze({ kind: text, id: null, claims: {} });
+    if (knownCaller === undefined) {
+      const claims = parse(text);
+      knownCaller = deepFreeze({ kind: "user", id: claims.sub, claims });
+    }
+    return knownCaller;
+  }
+
+  // The node has checked the kind of caller; this applies the function's own rule to end users.
+  const guarded = (name, rule, handler) => (db, args) => {
+    const who = caller();
+    if (who.kind === "user" && rule(who, args, databases.query) !== true) host.deny(name);
+    return handler(db, args);
+  };
+
   const now = { get: () => stamp.now(), enumerable: true };
   function database(tables, derived, kind) {
     const write = kind === "mutation";
@@ -439,6 +458,8 @@
     }
     for (const name of keysOf(derived)) db[name] = valueReaders(name, derived[name]);
     db.get = get;
+    // A table or derived value named `caller` takes precedence.
+    if (!("caller" in db)) Object.defineProperty(db, "caller", { get: caller });
     db[JOB] = job;
     if (write) {
       db.random = nullary("random", "no arguments", stamp.random);
@@ -512,7 +533,10 @@
         const why = unfit(handler);
         if (why !== "") problems.push(`the handler of '${name}' is ${why}; it must be a plain synchronous function`);
       }
-      const found = functions(namespace).map(([name, { spec, handler }]) => {
+      const found = functions(namespace).map(([name, { spec, handler, allow }]) => {
+        if (typeof allow === "function" && unfit(allow) !== "") {
+          problems.push(`the allow rule of '${name}' must be a plain synchronous function`);
+        }
         const why = unfit(handler);
         if (why !== "") {
           problems.push(
@@ -547,7 +571,9 @@
     load(namespace, sdk, tablesText, derivedText) {
       makeFault = sdk.fault;
       for (const value of sdk.declared().values) values.set(value.name, value);
-      for (const [name, { handler }] of functions(namespace)) handlers[name] = handler;
+      for (const [name, { handler, allow }] of functions(namespace)) {
+        handlers[name] = typeof allow === "function" ? guarded(name, allow, handler) : handler;
+      }
       for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
       const tables = parse(tablesText);
       const derived = parse(derivedText);
@@ -569,6 +595,7 @@
     },
     // Answers with a letter and JSON: r result, f fault, e error.
     invoke(kind, name, argsText) {
+      knownCaller = undefined;
       try {
         input = parse(argsText);
         const handler = handlers[name];

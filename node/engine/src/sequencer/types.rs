@@ -94,6 +94,8 @@ pub struct Mutation {
     pub args: Arc<str>,
     /// What the key stands for.
     pub fingerprint: Fingerprint,
+    /// The authenticated caller.
+    pub caller: flower_api::access::Caller,
 }
 
 /// A change of the group's marks.

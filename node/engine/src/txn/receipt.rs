@@ -95,7 +95,7 @@ impl Scope {
     /// Key of the receipt's record: partition NUL subject NUL key.
     ///
     /// # Panics
-    /// When partition or subject hold NUL: both are chosen by the node, never by a client.
+    /// If the partition or the subject contains NUL; the node validates both.
     pub fn record_key(&self, key: &IdempotencyKey) -> Bytes {
         assert!(
             !self.partition.contains('\0') && !self.subject.contains('\0'),

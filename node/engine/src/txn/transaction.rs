@@ -81,6 +81,7 @@ pub(crate) struct Transaction {
     pub(crate) stamp: Stamp,
     /// The clock for due times and leases.
     pub(crate) wall_ms: u64,
+    pub caller: flower_api::access::Caller,
     /// The page of a build that this makes, if it makes one.
     pub(crate) building: Option<Building>,
     /// What it writes for a build.
@@ -114,6 +115,7 @@ impl Transaction {
             writable,
             stamp,
             wall_ms: stamp.now_ms,
+            caller: Default::default(),
             building: None,
             aside: Aside::default(),
             minted: 0,

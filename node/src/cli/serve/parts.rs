@@ -83,6 +83,11 @@ pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Part
     {
         env.net = Arc::new(Tls::start(&env, dir.clone(), &config.advertise)?);
     }
+    if config.users.jwt.is_some() && tokens.are_off() {
+        tracing::warn!(
+            "requests without a user token have full access; set FLOWER_AUTH_DIR before exposing this node"
+        );
+    }
     follow_tokens(&env, tokens.clone());
     let at = |port| SocketAddr::new(config.listen, port);
     let host = config

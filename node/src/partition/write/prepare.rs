@@ -165,7 +165,8 @@ fn mutate(
         Ok(hash) => hash,
         Err(problem) => return Ok((refuse(problem), None)),
     };
-    let evaluated = isolates.evaluate(
+    let evaluated = isolates.evaluate_as(
+        call.caller.clone(),
         Call {
             hash: &hash,
             purpose: Purpose::Mutation,

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use flower_api::wire::Problem;
+use flower_api::{access::Caller, wire::Problem};
 use flower_engine::{
     receipt::{Ended, Fingerprint, Receipt, Scope},
     sequencer::{Mutation, Reply},
@@ -24,6 +24,8 @@ use crate::{
 const ARGS_BYTES: usize = 4 << 10;
 /// The first field of a request. A leader declines versions that it does not know.
 const VERSION: u8 = 1;
+/// The same request followed by its [`Caller`].
+const WITH_CALLER: u8 = 2;
 
 #[derive(Serialize, Deserialize)]
 struct Request<'a> {
@@ -62,7 +64,11 @@ pub(super) async fn send(
     time_left: Duration,
 ) -> Relayed<Outcome> {
     let request = Request {
-        version: VERSION,
+        version: if call.caller == Caller::Service {
+            VERSION
+        } else {
+            WITH_CALLER
+        },
         id: &origin.request_id,
         time_left,
         partition: &call.scope.partition,
@@ -74,7 +80,7 @@ pub(super) async fn send(
         fingerprint: call.fingerprint,
     };
     let Some(request) = (call.args.len() <= ARGS_BYTES)
-        .then_some(&request)
+        .then_some(&(request, &call.caller))
         .and_then(encode)
     else {
         return Relayed::Declined;
@@ -148,8 +154,13 @@ struct Leader {
 impl Leader {
     /// `None` sends the call to the HTTP route, which also deals with full volumes.
     async fn respond(&self, request: &[u8]) -> Option<Bytes> {
-        let request: Request = postcard::from_bytes(request).ok()?;
-        if request.version != VERSION || !self.consensus.without_room().is_empty() {
+        let (request, rest): (Request, _) = postcard::take_from_bytes(request).ok()?;
+        let caller = match request.version {
+            VERSION => Caller::Service,
+            WITH_CALLER => postcard::from_bytes(rest).ok()?,
+            _ => return None,
+        };
+        if !self.consensus.without_room().is_empty() {
             return None;
         }
         let call = Mutation {
@@ -162,6 +173,7 @@ impl Leader {
             name: request.name.into(),
             args: request.args.into(),
             fingerprint: request.fingerprint,
+            caller,
         };
         let begun = self.env.clock.mono();
         let origin = Origin {

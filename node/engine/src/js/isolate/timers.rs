@@ -72,6 +72,8 @@ impl Isolate {
             args: None,
             returns: None,
             errors: Default::default(),
+            allow: None,
+            internal: false,
         };
         calls::result(name, &function, outcome, false, &self.limits)
             .map(drop)

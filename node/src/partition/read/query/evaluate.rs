@@ -103,15 +103,16 @@ impl Queries {
                 view: partition.view(query.view.clone()),
                 stamp: read_stamp(env, "query", query.view.revision()),
             };
-            let (result, reads) = match isolates.evaluate(call, deadline) {
-                Ok(done) => (Ok(done.result), Some(done.reads)),
-                Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
-                    let reads = isolates.take_failed_reads();
-                    let reads = reads.or_else(|| (problem.status < 500).then(deployment_only));
-                    (Err(problem), reads)
-                }
-                Err(CallError::Storage(error)) => return Err(unreadable(&env.tasks, &error)),
-            };
+            let (result, reads) =
+                match isolates.evaluate_as(query.key.caller.clone(), call, deadline) {
+                    Ok(done) => (Ok(done.result), Some(done.reads)),
+                    Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
+                        let reads = isolates.take_failed_reads();
+                        let reads = reads.or_else(|| (problem.status < 500).then(deployment_only));
+                        (Err(problem), reads)
+                    }
+                    Err(CallError::Storage(error)) => return Err(unreadable(&env.tasks, &error)),
+                };
             let reads = reads.map(|reads| partition.reads(reads));
             Ok(Arc::new(Outcome::new(&query.key, result, reads)))
         })

@@ -104,7 +104,9 @@ impl Queries {
         let deployment = self.deployment_of(&key.split().0, view).ok()?;
         let mut board = self.board();
         let recent = self.0.consensus.recent();
-        let outcome = recent.with(|ring| board.cached(key, &deployment, index(view), ring))?;
+        let mut find =
+            |key: &Key| recent.with(|ring| board.cached(key, &deployment, index(view), ring));
+        let outcome = find(key).or_else(|| find(&key.shared()?))?;
         Some(Answered {
             outcome,
             revision: view.revision(),
@@ -117,6 +119,24 @@ impl Queries {
     /// # Errors
     /// `no-application`; as workers refuse.
     pub async fn answer(
+        &self,
+        key: &Key,
+        share: &Share,
+        view: Arc<StateView>,
+        deadline: Mono,
+    ) -> Result<Answered, Box<Problem>> {
+        if let Some(shared) = key.shared() {
+            let answered = self
+                .answer_exact(&shared, share, view.clone(), deadline)
+                .await?;
+            if !answered.outcome.needs_identity() {
+                return Ok(answered);
+            }
+        }
+        self.answer_exact(key, share, view, deadline).await
+    }
+
+    async fn answer_exact(
         &self,
         key: &Key,
         share: &Share,
@@ -185,6 +205,30 @@ impl Queries {
     /// # Errors
     /// When no worker came to it: it may go better in a moment.
     pub async fn outcome_at(
+        &self,
+        key: &Key,
+        deployment: &Arc<str>,
+        view: &Arc<StateView>,
+    ) -> Result<Arc<Outcome>, Box<Problem>> {
+        if let Some(shared) = key.shared() {
+            let outcome = self.exact_outcome_at(&shared, deployment, view).await?;
+            if !outcome.needs_identity() {
+                let (landed, now_ms) = (
+                    landed(outcome, view, deployment),
+                    self.0.env.clock.mono().ms(),
+                );
+                let mut board = self.board();
+                self.0
+                    .consensus
+                    .recent()
+                    .with(|ring| board.follow_shared(key, &landed, ring, now_ms));
+                return Ok(landed.answered.outcome);
+            }
+        }
+        self.exact_outcome_at(key, deployment, view).await
+    }
+
+    async fn exact_outcome_at(
         &self,
         key: &Key,
         deployment: &Arc<str>,

@@ -248,6 +248,21 @@ impl Board {
         }
     }
 
+    /// Registers the read set of a shared outcome for one user's watched query.
+    pub(crate) fn follow_shared(&mut self, key: &Key, landed: &Landed, ring: &Ring, now_ms: u64) {
+        let Answered {
+            outcome,
+            deployment,
+            ..
+        } = &landed.answered;
+        if self.hub.watched(key) {
+            self.hub.learn(key, landed.at, outcome, ring, now_ms);
+            for gone in self.cache.put_reads(key, deployment, landed.at, outcome) {
+                self.hub.forget(&gone);
+            }
+        }
+    }
+
     /// Resizes the query cache.
     pub fn resize_cache(&mut self, bytes: u64) {
         for gone in self.cache.resize(bytes) {

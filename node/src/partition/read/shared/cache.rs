@@ -150,6 +150,29 @@ impl Cache {
         outcome: &Arc<Outcome>,
         watched: bool,
     ) -> Vec<Key> {
+        self.store(key, deployment, at, outcome, Kept::of(watched))
+    }
+
+    /// Accounts for the read set of a watched query whose result is cached under another key.
+    pub(super) fn put_reads(
+        &mut self,
+        key: &Key,
+        deployment: &Arc<str>,
+        at: u64,
+        outcome: &Arc<Outcome>,
+    ) -> Vec<Key> {
+        self.store(key, deployment, at, outcome, Kept::Reads)
+    }
+
+    fn store(
+        &mut self,
+        key: &Key,
+        deployment: &Arc<str>,
+        at: u64,
+        outcome: &Arc<Outcome>,
+        kept: Kept,
+    ) -> Vec<Key> {
+        let watched = kept != Kept::Result;
         if self.entries.get(key).is_some_and(|entry| entry.at > at) {
             return Vec::new();
         }
@@ -157,7 +180,7 @@ impl Cache {
         let Some(reads) = &outcome.reads else {
             return vec![key.clone()];
         };
-        let own = key.bytes() * 2 + ENTRY_BYTES;
+        let own = key.bytes() * 2 + key.caller.claims().map_or(0, str::len) as u64 + ENTRY_BYTES;
         let (bytes, bare) = (own + outcome.bytes(), own + reads.bytes());
         let largest = self.limit / LARGEST_PART;
         let least = if watched { bare } else { bytes };
@@ -175,7 +198,7 @@ impl Cache {
             rank: (Kept::of(watched), self.ticks),
         };
         self.insert(key, Box::new(entry));
-        if bytes > largest || outcome.is_shaky() {
+        if bytes > largest || outcome.is_shaky() || kept == Kept::Reads {
             self.release(key);
         }
         self.make_room()

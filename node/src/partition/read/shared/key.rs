@@ -3,7 +3,10 @@
 use std::{fmt, str::FromStr, sync::Arc};
 
 use bytes::Bytes;
-use flower_api::wire::{Problem, code};
+use flower_api::{
+    access::{Caller, IDENTITY_NEEDED},
+    wire::{Problem, code},
+};
 use flower_engine::{ReadSet, partition::Partition};
 use sha2::{Digest, Sha256};
 
@@ -14,6 +17,8 @@ pub struct Key {
     pub name: Arc<str>,
     /// Its arguments.
     pub args: Arc<str>,
+    /// The caller that it is evaluated for.
+    pub caller: Caller,
 }
 
 impl Key {
@@ -26,7 +31,22 @@ impl Key {
         Self {
             name,
             args: args.into(),
+            caller: Caller::Service,
         }
+    }
+
+    /// The same query for another caller.
+    #[must_use]
+    pub fn for_caller(self, caller: Caller) -> Self {
+        Self { caller, ..self }
+    }
+
+    /// For an end user's query, the key that all users share. It is tried first, and its outcome
+    /// holds for all of them unless it [needs the identity](Outcome::needs_identity).
+    pub(crate) fn shared(&self) -> Option<Self> {
+        self.caller
+            .claims()
+            .map(|_| self.clone().for_caller(Caller::AnyUser))
     }
 
     /// The partition and the function.
@@ -36,7 +56,7 @@ impl Key {
         parts.unwrap_or((Partition::ROOT, &self.name))
     }
 
-    /// Bytes of it.
+    /// Its size without the caller's claims, which the queries of a watch share.
     pub fn bytes(&self) -> u64 {
         (self.name.len() + self.args.len()) as u64
     }
@@ -118,6 +138,13 @@ impl Outcome {
         }
     }
 
+    /// Whether a shared evaluation stopped because it read the caller.
+    pub(crate) fn needs_identity(&self) -> bool {
+        self.result
+            .as_ref()
+            .is_err_and(|problem| problem.code == IDENTITY_NEEDED)
+    }
+
     /// Whether the time or a random number went into it.
     pub fn is_volatile(&self) -> bool {
         self.reads.as_ref().is_some_and(|reads| reads.clock)
@@ -147,6 +174,7 @@ mod tests {
 
     fn key(args: &str) -> Key {
         Key {
+            caller: Default::default(),
             name: "q".into(),
             args: args.into(),
         }

@@ -170,6 +170,7 @@ mod tests {
 
     fn told(id: &str, result: Result<String, Problem>) -> Told {
         let key = Key {
+            caller: Default::default(),
             name: "q".into(),
             args: "{}".into(),
         };

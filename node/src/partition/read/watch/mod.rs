@@ -3,7 +3,7 @@
 //! hub tells it when there is news, and each distinct query is evaluated once for all. What a
 //! step holds is decided by the pure `hub`; HTTP is `http::watch`.
 
-mod admission;
+pub(crate) mod admission;
 mod frame;
 mod outbox;
 mod session;
@@ -19,6 +19,7 @@ use std::{
 
 use flower_api::{
     Revision,
+    access::Caller,
     limits::MIB,
     watch::WatchId,
     wire::{Problem, code},
@@ -70,12 +71,15 @@ struct Inner {
     room_kib: u32,
     rng: Mutex<StdRng>,
     closing: CancellationToken,
-    outboxes: Mutex<BTreeMap<Number, (Partition, Outbox)>>,
+    outboxes: Mutex<BTreeMap<Number, (Owner, Outbox)>>,
     steps: AtomicU64,
 }
 
 /// Whether the client may still see what it watches; asked again and again.
 pub type Allowed = Arc<dyn Fn() -> Result<(), Box<Problem>> + Send + Sync>;
+
+/// The partition and the caller that opened a watch.
+type Owner = (Partition, Caller);
 
 /// What a client asks for.
 pub struct Wanted {
@@ -174,15 +178,14 @@ impl Watches {
     /// `too-large`, `overloaded`, `malformed` as the hub refuses; `not-ready` on a node that
     /// stops.
     pub fn open(&self, wanted: Wanted) -> Result<(WatchId, Stream), Box<Problem>> {
-        self.open_in(Partition::ROOT, wanted)
+        self.open_in((Partition::ROOT, Caller::Service), wanted)
     }
 
-    /// Whether a watch is open on this partition.
-    pub(crate) fn is_in(&self, id: WatchId, partition: &Partition) -> bool {
+    /// The caller that opened a watch on this partition.
+    pub(crate) fn opener(&self, id: WatchId, partition: &Partition) -> Option<Caller> {
         let outboxes = self.0.outboxes.lock();
-        outboxes
-            .get(&id.number)
-            .is_some_and(|(own, _)| own == partition)
+        let ((own, caller), _) = outboxes.get(&id.number)?;
+        (own == partition).then(|| caller.clone())
     }
 
     /// Resolves when the node ends its watches.
@@ -192,7 +195,7 @@ impl Watches {
 
     pub(crate) fn open_in(
         &self,
-        partition: Partition,
+        (partition, caller): Owner,
         wanted: Wanted,
     ) -> Result<(WatchId, Stream), Box<Problem>> {
         let inner = &self.0;
@@ -216,7 +219,7 @@ impl Watches {
         inner
             .outboxes
             .lock()
-            .insert(id.number, (partition.clone(), outbox.clone()));
+            .insert(id.number, ((partition.clone(), caller), outbox.clone()));
         let session = Session::new(self.clone(), partition, id, news, outbox, wanted);
         inner.env.tasks.spawn_brief("watch", session.run());
         Ok((id, stream))

@@ -8,6 +8,7 @@ use crate::consensus::storage::recent::Written;
 
 fn key(name: &str) -> Key {
     Key {
+        caller: Default::default(),
         name: name.into(),
         args: "{}".into(),
     }

@@ -11,6 +11,7 @@ const LIVE: u64 = 0;
 
 pub(crate) fn key(name: &str) -> Key {
     Key {
+        caller: Default::default(),
         name: name.into(),
         args: "{}".into(),
     }

@@ -1,0 +1,41 @@
+//! A handler's access to its caller.
+
+use flower_api::{
+    access::{Caller, IDENTITY_NEEDED, forbidden},
+    wire::Problem,
+};
+
+use super::transaction::{DbError, Transaction};
+use crate::CallError;
+
+impl Transaction {
+    /// The claims of an end user as JSON, or else the kind of caller.
+    pub(crate) fn read_caller(&self) -> Result<String, DbError> {
+        if self.evaluating().is_some() {
+            let why = "a derived value cannot read the caller; put the user's id in its key";
+            return Err(DbError::Wrong(why.into()));
+        }
+        match &self.caller {
+            Caller::Service | Caller::Admin => Ok("service".into()),
+            Caller::Anonymous => Ok("anonymous".into()),
+            Caller::User(claims) => Ok(claims.to_string()),
+            Caller::AnyUser => Err(stop(Problem::new(
+                403,
+                IDENTITY_NEEDED,
+                "Identity needed",
+                "",
+            ))),
+        }
+    }
+
+    /// Ends a call that its function's `allow` rule has rejected.
+    pub(crate) fn deny(&self, function: &str) -> Result<(), DbError> {
+        Err(stop(forbidden(format!(
+            "the allow rule of '{function}' did not return true for this user and these arguments"
+        ))))
+    }
+}
+
+fn stop(problem: Problem) -> DbError {
+    DbError::Stop(Box::new(CallError::Refused(problem)))
+}

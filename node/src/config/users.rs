@@ -1,0 +1,66 @@
+//! Validates the settings for end users.
+
+use super::value::Reader;
+use crate::users::{JwtSettings, KeySource, UserSettings};
+
+pub(super) fn read(read: &mut Reader<'_>) -> UserSettings {
+    let jwt = jwt(read).unwrap_or_else(|why| {
+        read.wrong(why.into());
+        None
+    });
+    let address_header = read.text("client-address-header").and_then(|name| {
+        let why = format!(
+            "FLOWER_CLIENT_ADDRESS_HEADER: '{name}' is not a header name, such as X-Forwarded-For"
+        );
+        name.parse().map_err(|_| read.wrong(why)).ok()
+    });
+    UserSettings {
+        anonymous: match read.one_of("anonymous", &["auto", "true", "false"]) {
+            "auto" => jwt.is_some(),
+            choice => choice == "true",
+        },
+        jwt,
+        address_header,
+        partition_claim: read.text("jwt-partition-claim").unwrap_or_default(),
+        rate: read.number("limit-caller-rate", 1..=1_000_000),
+        watches: read.number("limit-caller-watches", 1..=1_000_000),
+    }
+}
+
+fn jwt(read: &mut Reader<'_>) -> Result<Option<JwtSettings>, &'static str> {
+    let flags = [
+        "jwt-issuer",
+        "jwt-audience",
+        "jwt-jwks-url",
+        "jwt-keys-file",
+    ];
+    let (issuer, audience, keys) = match flags.map(|flag| read.text(flag)) {
+        [None, None, None, None] => return Ok(None),
+        [Some(issuer), Some(audience), None, Some(path)] => {
+            (issuer, audience, KeySource::File(path.into()))
+        }
+        [Some(issuer), Some(audience), Some(url), None] => {
+            let url = reqwest::Url::parse(&url)
+                .ok()
+                .filter(|url| matches!(url.scheme(), "https" | "http"));
+            (
+                issuer,
+                audience,
+                KeySource::Url(
+                    url.ok_or("FLOWER_JWT_JWKS_URL must be an https:// or http:// URL")?,
+                ),
+            )
+        }
+        _ => {
+            return Err(
+                "user tokens need FLOWER_JWT_ISSUER, FLOWER_JWT_AUDIENCE, and exactly one of \
+                        FLOWER_JWT_JWKS_URL and FLOWER_JWT_KEYS_FILE",
+            );
+        }
+    };
+    Ok(Some(JwtSettings {
+        issuer,
+        audience,
+        keys,
+    }))
+}

@@ -1,0 +1,314 @@
+//! Identifies and admits the caller of a query, mutation or watch.
+
+use std::{
+    net::{IpAddr, Ipv6Addr, SocketAddr},
+    sync::{Arc, OnceLock},
+};
+
+use axum::{
+    extract::{Request, State},
+    response::Response,
+};
+use flower_api::{
+    access::{Caller, forbidden, unauthenticated},
+    wire::Problem,
+};
+use flower_engine::partition::Partition;
+use http::{HeaderValue, header::AUTHORIZATION, request::Parts};
+
+use super::{
+    Front, admin,
+    auth::{Api, bearer},
+    body,
+    hop::{self, Credentials},
+    problem::{malformed, only},
+};
+use crate::{
+    env::Env,
+    partition::read::watch::Allowed,
+    users::{Issuer, User, UserSettings, dev, quota::Quotas},
+};
+
+/// The admin port serves the client routes under this prefix.
+const ADMIN_PREFIX: &str = "/v1/admin/call";
+/// An `Authorization` value that is anonymous even on a node without authentication.
+const ANONYMOUS: &str = "Anonymous";
+
+type Result<T> = std::result::Result<T, Box<Problem>>;
+
+/// The state for authenticating and limiting end users.
+pub(super) struct Callers {
+    issuer: Option<Arc<Issuer>>,
+    dev: OnceLock<Arc<Issuer>>,
+    quotas: OnceLock<Quotas>,
+}
+
+impl Callers {
+    pub fn start(env: &Env, settings: &UserSettings) -> Self {
+        let start = |jwt| Issuer::start(env, jwt, settings.partition_claim.clone());
+        Self {
+            issuer: settings.jwt.clone().map(start),
+            dev: OnceLock::new(),
+            quotas: OnceLock::new(),
+        }
+    }
+}
+
+#[derive(Clone)]
+enum Role {
+    Admin,
+    Anonymous,
+    User(Arc<Issuer>, Arc<User>),
+}
+
+/// An authenticated caller; `None` stands for the client token.
+#[derive(Clone)]
+pub(super) struct Identity(Option<Box<(Role, Credentials)>>);
+
+impl Identity {
+    pub fn caller(&self) -> Caller {
+        match self.0.as_deref() {
+            None => Caller::Service,
+            Some((Role::Admin, _)) => Caller::Admin,
+            Some((Role::Anonymous, _)) => Caller::Anonymous,
+            Some((Role::User(_, user), _)) => Caller::User(user.claims.clone()),
+        }
+    }
+
+    /// The scope of its receipts.
+    pub fn subject(&self) -> &str {
+        match self.0.as_deref() {
+            None => "client",
+            Some((Role::Admin, _)) => "admin",
+            Some((Role::Anonymous, _)) => "anonymous",
+            Some((Role::User(_, user), _)) => &user.subject,
+        }
+    }
+
+    fn quota(&self) -> Option<&str> {
+        match self.0.as_deref()? {
+            (Role::Admin, _) => None,
+            (Role::Anonymous, credentials) => Some(&credentials.source),
+            (Role::User(_, user), _) => Some(&user.subject),
+        }
+    }
+
+    pub fn check_partition(&self, front: &Front, partition: &Partition) -> Result<()> {
+        match self.0.as_deref() {
+            Some((Role::User(_, user), _))
+                if user.partitions.iter().all(|name| name != partition.name()) =>
+            {
+                let claim = &front.0.settings.users.partition_claim;
+                Err(Box::new(forbidden(format!(
+                    "the token's '{claim}' claim does not include partition '{partition}'"
+                ))))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// The `Authorization` header for forwarding the request to another node.
+    pub fn forwarded(&self, front: &Front, parts: &Parts) -> Option<HeaderValue> {
+        match self.0.as_deref() {
+            None => parts.headers.get(AUTHORIZATION).cloned(),
+            Some((_, credentials)) => credentials.wrap(&front.0.tokens),
+        }
+    }
+
+    /// Counts a watch against the quota, and returns the check that precedes each of its updates.
+    pub fn admit_watch(&self, front: &Front, parts: &Parts) -> Result<Allowed> {
+        let permit = self
+            .quota()
+            .map(|caller| front.quotas().watch(caller))
+            .transpose()?;
+        let (front, identity) = (front.clone(), self.clone());
+        let header = parts
+            .headers
+            .get(AUTHORIZATION)
+            .filter(|_| self.0.is_none())
+            .cloned();
+        Ok(Arc::new(move || {
+            let _held = &permit;
+            match identity.0.as_deref() {
+                None => front.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes)),
+                Some((Role::Admin, given)) => {
+                    front.check_token(Api::Admin, Some(given.header.as_bytes()))
+                }
+                Some((Role::Anonymous, _)) => Ok(()),
+                Some((Role::User(issuer, user), _)) => issuer.check_current(&front.0.env, user),
+            }
+        }))
+    }
+}
+
+/// Turns a request under [`ADMIN_PREFIX`] into one for the client routes; false for any other.
+pub(super) fn rewrite_admin_call(request: &mut Request) -> bool {
+    let path = request
+        .uri()
+        .path_and_query()
+        .and_then(|path| path.as_str().strip_prefix(ADMIN_PREFIX));
+    let Some(Ok(uri)) = path
+        .filter(|path| path.starts_with("/v1/p/"))
+        .map(str::parse)
+    else {
+        return false;
+    };
+    *request.uri_mut() = uri;
+    request.extensions_mut().insert(Api::Admin);
+    true
+}
+
+/// `POST /v1/dev/token`, which exists only on a node without authentication.
+pub(super) async fn dev_token(State(front): State<Front>, request: Request) -> Response {
+    admin::answer(front, request, admin::BODY, |front, bytes, _| async move {
+        let token =
+            dev::issue(body::json(&bytes)?, front.0.env.clock.wall_ms()).map_err(malformed)?;
+        Ok(serde_json::json!({ "token": token }))
+    })
+    .await
+}
+
+impl Front {
+    pub(super) async fn identify(&self, parts: &Parts) -> Result<Identity> {
+        let header = only(&parts.headers, &AUTHORIZATION)?.map(HeaderValue::as_bytes);
+        let api = parts.extensions.get().copied().unwrap_or(Api::Client);
+        let service = match self.0.tokens.are_off() {
+            true => header.is_none_or(|header| {
+                !self.is_anonymous(header)
+                    && !header.starts_with(hop::SCHEME.as_bytes())
+                    && self.issuer_of(header).is_none()
+            }),
+            false => self.0.tokens.authenticate(Api::Client, header).is_ok(),
+        };
+        match service && api == Api::Client {
+            true => Ok(Identity(None)),
+            false => Box::pin(self.admit(api, header.unwrap_or_default(), parts)).await,
+        }
+    }
+
+    async fn admit(&self, api: Api, header: &[u8], parts: &Parts) -> Result<Identity> {
+        let header = String::from_utf8_lossy(header).trim().to_owned();
+        let unwrapped = Credentials::unwrap(&header, &self.0.tokens);
+        let counted = unwrapped.is_some();
+        let credentials = unwrapped.unwrap_or_else(|| Credentials {
+            api,
+            source: self.source(parts),
+            header,
+        });
+        let identity = Identity(Some(Box::new((
+            self.role(&credentials).await?,
+            credentials,
+        ))));
+        if let Some(caller) = identity.quota().filter(|_| !counted) {
+            self.quotas()
+                .request(caller, self.0.env.clock.mono().ms())?;
+        }
+        Ok(identity)
+    }
+
+    async fn role(&self, Credentials { api, header, .. }: &Credentials) -> Result<Role> {
+        let header = header.as_bytes();
+        if *api == Api::Admin {
+            return self
+                .check_token(Api::Admin, Some(header))
+                .map(|()| Role::Admin);
+        }
+        if self.is_anonymous(header) {
+            return Ok(Role::Anonymous);
+        }
+        if let Some((issuer, token)) = self.issuer_of(header) {
+            return Ok(Role::User(
+                issuer.clone(),
+                issuer.authenticate(&self.0.env, token).await?,
+            ));
+        }
+        if bearer(header).is_some_and(is_jwt) {
+            let problem =
+                unauthenticated("this node accepts no user tokens; configure an identity provider");
+            return Err(Box::new(problem.setting("FLOWER_JWT_ISSUER")));
+        }
+        self.check_token(Api::Client, Some(header))?;
+        Err(Box::new(unauthenticated("unrecognized credentials")))
+    }
+
+    fn is_anonymous(&self, header: &[u8]) -> bool {
+        let explicit = header.eq_ignore_ascii_case(ANONYMOUS.as_bytes());
+        match self.0.tokens.are_off() {
+            true => explicit,
+            false => self.0.settings.users.anonymous && (explicit || header.is_empty()),
+        }
+    }
+
+    /// The issuer that must verify the bearer token, and the token.
+    fn issuer_of<'a>(&self, header: &'a [u8]) -> Option<(&Arc<Issuer>, &'a [u8])> {
+        let (callers, token) = (
+            &self.0.callers,
+            bearer(header).filter(|token| is_jwt(token))?,
+        );
+        let issuer = match self.0.tokens.are_off() && dev::is_test_token(token) {
+            true => callers
+                .dev
+                .get_or_init(|| Issuer::dev(&self.0.settings.users.partition_claim)),
+            false => callers.issuer.as_ref()?,
+        };
+        Some((issuer, token))
+    }
+
+    fn check_token(&self, api: Api, header: Option<&[u8]>) -> Result<()> {
+        let checked = self.0.tokens.authenticate(api, header);
+        checked
+            .map(drop)
+            .map_err(|why| Box::new(unauthenticated(why.to_string())))
+    }
+
+    fn quotas(&self) -> &Quotas {
+        self.0
+            .callers
+            .quotas
+            .get_or_init(|| Quotas::new(&self.0.settings.users))
+    }
+
+    /// Attaches the peer's address to an anonymous request. Other requests skip the allocation.
+    pub(super) fn note_source(&self, request: &mut Request, peer: IpAddr) {
+        if self.is_anonymous(
+            request
+                .headers()
+                .get(AUTHORIZATION)
+                .map_or(&[], HeaderValue::as_bytes),
+        ) {
+            request.extensions_mut().insert(peer);
+        }
+    }
+
+    /// An anonymous client's IPv4 address or IPv6 /64 network.
+    fn source(&self, parts: &Parts) -> String {
+        // Only the last value comes from the proxy; a client can forge the others.
+        let reported = || {
+            let name = self.0.settings.users.address_header.as_ref()?;
+            let value = parts
+                .headers
+                .get_all(name)
+                .iter()
+                .next_back()?
+                .to_str()
+                .ok()?;
+            let last = value.rsplit(',').next()?.trim();
+            last.parse()
+                .or_else(|_| last.parse().map(|at: SocketAddr| at.ip()))
+                .ok()
+        };
+        match parts
+            .extensions
+            .get::<IpAddr>()
+            .map(|peer| reported().unwrap_or(*peer).to_canonical())
+        {
+            Some(IpAddr::V6(ip)) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).to_string(),
+            Some(ip) => ip.to_string(),
+            None => String::new(),
+        }
+    }
+}
+
+fn is_jwt(token: &[u8]) -> bool {
+    token.split(|byte| *byte == b'.').count() == 3
+}
