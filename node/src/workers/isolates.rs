@@ -15,6 +15,7 @@ use flower_engine::{
     js,
 };
 use parking_lot::Mutex;
+use rand::{Rng, rngs::StdRng};
 
 use super::{Purpose, problems::internal};
 use crate::env::{Clock, LaneLocal, Mono};
@@ -60,6 +61,7 @@ pub struct Isolates {
     limits: Limits,
     pub(super) desk: Arc<Desk>,
     clock: Arc<dyn Clock>,
+    entropy: Arc<Mutex<StdRng>>,
     pub(crate) active: ActiveCache,
     /// The leader's clock when the current command was admitted.
     pub(crate) wall_ms: u64,
@@ -91,11 +93,17 @@ pub struct Call<'a> {
 }
 
 impl Isolates {
-    pub(super) fn new(limits: Limits, desk: Arc<Desk>, clock: Arc<dyn Clock>) -> Self {
+    pub(super) fn new(
+        limits: Limits,
+        desk: Arc<Desk>,
+        clock: Arc<dyn Clock>,
+        entropy: Arc<Mutex<StdRng>>,
+    ) -> Self {
         Self {
             limits,
             desk,
             clock,
+            entropy,
             active: ActiveCache::default(),
             wall_ms: 0,
             kept: None,
@@ -221,10 +229,12 @@ impl Isolates {
     fn load(&self, deployment: Arc<Deployment>) -> Result<Isolate, CallError> {
         let hash = deployment.hash.clone();
         let loaded = self.loading(|| Isolate::new(deployment, &self.limits));
-        loaded.map_err(|why| {
+        let mut isolate = loaded.map_err(|why| {
             let detail = format!("cannot load deployment {hash} on this node: {why}");
             CallError::Refused(internal(detail))
-        })
+        })?;
+        isolate.seed_crypto(self.entropy.lock().random());
+        Ok(isolate)
     }
 
     /// Runs `load` under the loading time limit; the call's own limit restarts afterwards.

@@ -14,6 +14,7 @@ use std::sync::{
 use flower_api::wire::Problem;
 use flower_engine::{Deadline, Limits};
 use parking_lot::{Mutex, MutexGuard};
+use rand::rngs::StdRng;
 use tokio::sync::{Notify, oneshot};
 use tracing::Span;
 
@@ -53,6 +54,8 @@ struct Inner {
     queue: usize,
     pool: Mutex<Pool>,
     desks: Vec<Arc<Desk>>,
+    /// Seeds `crypto` in each new isolate. It outlives the threads, so no seed is used twice.
+    entropy: Arc<Mutex<StdRng>>,
     supervisor: Once,
     /// Wakes the supervisor.
     changed: Notify,
@@ -92,6 +95,7 @@ impl Workers {
             queue,
             pool: Mutex::new(Pool::new(count)),
             desks: (0..count).map(|_| Arc::default()).collect(),
+            entropy: Arc::new(Mutex::new(env.seeds.child("application crypto").rng())),
             stuck: AtomicU64::new(0),
             supervisor: Once::new(),
             changed: Notify::new(),

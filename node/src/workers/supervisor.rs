@@ -168,8 +168,14 @@ impl Workers {
                 return;
             };
             desk.apply_reset(local);
-            let isolates = local
-                .get_or_insert_with(|| Isolates::new(self.0.limits, desk.clone(), clock.clone()));
+            let isolates = local.get_or_insert_with(|| {
+                Isolates::new(
+                    self.0.limits,
+                    desk.clone(),
+                    clock.clone(),
+                    self.0.entropy.clone(),
+                )
+            });
             let output = catch_unwind(AssertUnwindSafe(|| work(isolates, &deadline)));
             let Some(call) = self.0.pool.lock().finish(worker, generation, clock.mono()) else {
                 return;

@@ -9,9 +9,13 @@ use serde::Serialize;
 
 use crate::js::{BundleError, Isolate, Limits};
 use missing::{Function, Missing};
+use source::Source;
+pub use source::location;
 use tokens::{Token, tokens};
 
+mod globals;
 pub mod missing;
+mod source;
 mod state;
 pub(crate) mod tokens;
 mod trial;
@@ -35,6 +39,9 @@ pub struct Found {
 pub struct Misuse {
     /// The derived value.
     pub derived: String,
+    /// The source file, if the bundle has a source map.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// Line of the source, from 1; absent when only its evaluation showed it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
@@ -45,6 +52,9 @@ pub struct Misuse {
 /// A place in the source that walks a whole table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct WholeTable {
+    /// The source file, if the bundle has a source map.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// Line of the source, from 1.
     pub line: usize,
     /// The table.
@@ -60,46 +70,52 @@ pub struct WholeTable {
 pub fn look(source: &str, manifest: &Manifest, limits: &Limits) -> Result<Found, BundleError> {
     let deployment = crate::Deployment::fresh(source, manifest.clone());
     let isolate = Isolate::new(deployment.into(), limits)?;
+    let source = &Source::new(source);
+    let code = &source.own_code();
     let mut misuses = Vec::new();
     let mut seen = Vec::new();
     let texts = isolate.texts()?;
     let all = texts.derived.iter().chain(&texts.handlers);
     let functions: Vec<Function> = all
-        .filter_map(|(name, text)| Function::new(place(source, name, text)?, text))
+        .filter_map(|(name, text)| Function::new(place(code, name, text)?, text))
         .collect();
     for (derived, text) in &texts.derived {
-        let Some(begin) = place(source, derived, text) else {
+        let Some(begin) = place(code, derived, text) else {
             continue;
         };
         for (at, what) in misused(text, manifest) {
             seen.push(begin + at);
+            let (file, line) = source.position(begin + at);
             misuses.push(Misuse {
                 derived: derived.clone(),
-                line: Some(line(source, begin + at)),
+                file,
+                line: Some(line),
                 what,
             });
         }
     }
-    for (derived, why) in trial::run(source, manifest, limits)? {
+    for (derived, why) in trial::run(source.text, manifest, limits)? {
         if !misuses.iter().any(|misuse| misuse.derived == derived) {
             misuses.push(Misuse {
                 derived,
+                file: None,
                 line: None,
                 what: format!("it always fails: {why}"),
             });
         }
     }
-    let mut whole_tables = whole_tables(source, manifest);
+    let mut whole_tables = whole_tables(source, code, manifest);
     whole_tables.retain(|(at, _)| !seen.contains(at));
     Ok(Found {
         misuses,
-        missing: missing::find(source, &functions, manifest),
+        missing: missing::find(source, code, &functions, manifest),
         whole_tables: whole_tables.into_iter().map(|(_, place)| place).collect(),
         advice: [
             hidden(source, &texts.hidden),
             advice(manifest),
-            asynchronous(source),
-            state::warnings(source, texts.derived.iter().chain(&texts.handlers)),
+            asynchronous(source, code),
+            globals::warnings(source, |name| isolate.has_global(name)),
+            state::warnings(source, code, texts.derived.iter().chain(&texts.handlers)),
         ]
         .concat(),
     })
@@ -113,15 +129,11 @@ fn place(source: &str, derived: &str, text: &str) -> Option<usize> {
     after.or_else(|| source.find(text))
 }
 
-fn line(source: &str, at: usize) -> usize {
-    1 + source[..at].matches('\n').count()
-}
-
 /// Queries and mutations that nobody can call.
-fn hidden(source: &str, functions: &[(String, String)]) -> Vec<String> {
+fn hidden(source: &Source, functions: &[(String, String)]) -> Vec<String> {
     let told = functions.iter().map(|(kind, text)| {
-        let line = source.find(text).map(|at| line(source, at));
-        let line = line.map_or_else(String::new, |line| format!("line {line}: "));
+        let line = source.text.find(text).map(|at| source.location(at));
+        let line = line.map_or_else(String::new, |line| format!("{line}: "));
         format!("{line}a {kind} is not exported and cannot be called")
     });
     told.collect()
@@ -129,17 +141,17 @@ fn hidden(source: &str, functions: &[(String, String)]) -> Vec<String> {
 
 /// Warns about the first async function. One without `await` passes the run-time checks, yet its
 /// result is truthy whatever it returns.
-fn asynchronous(source: &str) -> Vec<String> {
-    let tokens = tokens(source);
+fn asynchronous(source: &Source, code: &str) -> Vec<String> {
+    let tokens = tokens(code);
     let starts_function = |first: char| first == '(' || first == '_' || first.is_alphabetic();
     let found = tokens
         .windows(2)
         .find(|pair| pair[0].text == "async" && pair[1].text.starts_with(starts_function));
     Vec::from_iter(found.map(|pair| {
         format!(
-            "line {}: an async function returns a promise, which cannot be awaited here and \
+            "{}: an async function returns a promise, which cannot be awaited here and \
              counts as true in any condition; remove async",
-            line(source, pair[0].at)
+            source.location(pair[0].at)
         )
     }))
 }
@@ -212,11 +224,13 @@ fn is_bounded(tokens: &[Token], mut at: usize) -> bool {
     bounds.any(|name| is(tokens, at, &[".", name, "("]))
 }
 
-fn whole_tables(source: &str, manifest: &Manifest) -> Vec<(usize, WholeTable)> {
-    let scans = scans(&tokens(source), manifest).into_iter();
+fn whole_tables(source: &Source, code: &str, manifest: &Manifest) -> Vec<(usize, WholeTable)> {
+    let scans = scans(&tokens(code), manifest).into_iter();
     let place = |scan: Scan| {
+        let (file, line) = source.position(scan.at);
         let place = WholeTable {
-            line: line(source, scan.at),
+            file,
+            line,
             table: scan.table.to_owned(),
             text: format!("{}.{}()", scan.table, scan.method),
         };

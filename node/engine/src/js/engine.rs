@@ -12,12 +12,14 @@ use rquickjs::{
 
 use super::{
     BundleError, Stamp, callee, collation,
+    globals::Globals,
     heap::{Blocks, Heap},
     host::{self, Slot},
     interrupt::Interrupt,
     meter::{Meter, Stop},
     plain,
     promises::Promises,
+    source_map::SourceMap,
 };
 
 const PRELUDE: &str = include_str!("prelude.js");
@@ -29,15 +31,14 @@ const SDK_JOBS: &str = include_str!("../../../sdk/jobs.js");
 /// The resolved name of the SDK's `./jobs.js` import.
 const SDK_JOBS_NAME: &str = "@flower/jobs.js";
 /// The module that an application imports.
-const SDK_NAME: &str = "@flower/sdk";
+pub(super) const SDK_NAME: &str = "@flower/sdk";
 /// What an application's module is called in stacks.
 pub(super) const BUNDLE_NAME: &str = "app.js";
 /// What QuickJS says of an import that it cannot resolve.
 const NO_MODULE: &str = "could not load module '";
 
-/// Left out: Proxy, typed arrays, weak references, performance. Proxies can answer
-/// differently each time a builtin asks; typed arrays come with builtins of their own that
-/// are not interrupted; the others look at the machine.
+/// The intrinsics of every context; [`Globals`] adds others. Weak references and `performance`
+/// are left out because they are nondeterministic.
 type Intrinsics = (
     intrinsic::Date,
     intrinsic::Eval,
@@ -79,6 +80,7 @@ pub(super) struct Engine {
     blocks: Rc<Blocks>,
     meter: Rc<Meter>,
     _interrupt: Rc<Interrupt>,
+    globals: Globals,
 }
 
 impl Drop for Engine {
@@ -105,8 +107,9 @@ impl Drop for Engine {
 }
 
 impl Engine {
-    /// A fresh context that knows the SDK and no application.
-    pub fn new(meter: &Rc<Meter>, slot: &Slot) -> Result<Self, BundleError> {
+    /// A fresh context that has the SDK and the globals that `source` needs. Does not run `source`.
+    pub fn new(meter: &Rc<Meter>, slot: &Slot, source: &str) -> Result<Self, BundleError> {
+        let globals = Globals::of(source);
         let fail =
             |error: Error| BundleError::one(format!("the JavaScript engine failed: {error}"));
         let blocks = Blocks::new(Rc::clone(meter));
@@ -114,7 +117,7 @@ impl Engine {
         let context = Context::custom::<Intrinsics>(&runtime).map_err(fail)?;
         meter.stack.begin(&context);
         let (handles, interrupt) = context.with(|ctx| {
-            let prepared = prepare(&ctx, meter, slot);
+            let prepared = prepare(&ctx, meter, slot, &globals);
             prepared.map_err(|e| BundleError::one(format!("the engine failed: {}", why(&ctx, &e))))
         })?;
         if !meter.arm() {
@@ -132,7 +135,17 @@ impl Engine {
             blocks,
             meter: Rc::clone(meter),
             _interrupt: interrupt,
+            globals,
         })
+    }
+
+    pub fn seed_crypto(&self, entropy: [u8; 32]) {
+        self.globals.random.seed(entropy);
+    }
+
+    pub fn has_global(&self, name: &str) -> bool {
+        self.context
+            .with(|ctx| ctx.globals().contains_key(name).unwrap_or(false))
     }
 
     /// Evaluates the application's module, and then what it put off with promises, as
@@ -150,7 +163,8 @@ impl Engine {
                 "could not load the bundle: {refusal}"
             )));
         }
-        *self.namespace.borrow_mut() = Some(loaded.map_err(BundleError::one)?);
+        let located = |why: String| BundleError::one(SourceMap::of(source).translate(&why));
+        *self.namespace.borrow_mut() = Some(loaded.map_err(located)?);
         Ok(())
     }
 
@@ -271,15 +285,19 @@ fn prepare(
     ctx: &Ctx<'_>,
     meter: &Rc<Meter>,
     slot: &Slot,
+    globals: &Globals,
 ) -> Result<(Handles, Rc<Interrupt>), Error> {
     script(ctx, "locale.js", LOCALE)?.call::<_, ()>((collation::function(ctx)?,))?;
     // Before the prelude, so that it captures the native `JSON.stringify`.
     let encode: Function = script(ctx, "json.js", JSON)?.call((plain::encoder(ctx)?,))?;
     let prelude: Function = script(ctx, "prelude.js", PRELUDE)?;
+    let (extensions, native) = globals.prepare(ctx, meter, slot)?;
     let stamp: Object = prelude.call((
         host::charge(ctx, meter)?,
         host::log(ctx, slot)?,
         host::ambient(ctx, slot)?,
+        extensions,
+        native,
     ))?;
     let runtime: Function = script(ctx, "runtime.js", RUNTIME)?;
     let begin: Function = stamp.get("begin")?;
@@ -302,7 +320,11 @@ fn prepare(
     Ok((handles, interrupt))
 }
 
-fn script<'js>(ctx: &Ctx<'js>, name: &str, source: &str) -> Result<Function<'js>, Error> {
+pub(super) fn script<'js>(
+    ctx: &Ctx<'js>,
+    name: &str,
+    source: &str,
+) -> Result<Function<'js>, Error> {
     let mut options = EvalOptions::default();
     options.filename = Some(name.to_owned());
     ctx.eval_with_options(source, options)
@@ -335,8 +357,8 @@ fn explained(why: String) -> String {
     let module = rest.split('\'').next().unwrap_or_default();
     format!(
         "the bundle imports '{module}', but only '{SDK_NAME}' can be imported. Bundle other \
-             dependencies first: npx esbuild app.js --bundle --format=esm --external:{SDK_NAME} \
-             --outfile=bundle.js"
+             dependencies first with `flower check app.js --emit bundle.js`, or with `npx esbuild app.js \
+             --bundle --format=esm --external:{SDK_NAME} --outfile=bundle.js`"
     )
 }
 

@@ -3,7 +3,11 @@
 
 mod timers;
 
-use std::{cell::RefCell, rc::Rc, sync::Arc};
+use std::{
+    cell::{OnceCell, RefCell},
+    rc::Rc,
+    sync::Arc,
+};
 
 use flower_api::{
     access::Caller,
@@ -18,6 +22,7 @@ use super::{
     engine::{Engine, Outcome},
     host::{Running, Slot},
     meter::Meter,
+    source_map::SourceMap,
 };
 
 use crate::{
@@ -49,6 +54,8 @@ pub struct Isolate {
     slot: Slot,
     meter: Rc<Meter>,
     deployment: Arc<Deployment>,
+    /// Parsed at the first exception.
+    source_map: OnceCell<SourceMap>,
     layout: deploy::Layout,
     limits: Limits,
     calls: u32,
@@ -69,13 +76,14 @@ impl Isolate {
         let meter = Rc::new(Meter::new(limits));
         let slot: Slot = Rc::new(RefCell::new(None));
         meter.begin(limits, &Deadline::never());
-        let engine = Engine::new(&meter, &slot)?;
+        let engine = Engine::new(&meter, &slot, &deployment.source)?;
         engine.load(&deployment.source)?;
         engine.serve(&deployment.manifest)?;
         Ok(Self {
             engine,
             slot,
             meter,
+            source_map: OnceCell::new(),
             layout: deploy::Layout::of(&deployment),
             deployment,
             limits: *limits,
@@ -87,6 +95,25 @@ impl Isolate {
             failed_reads: None,
             failed_cost: None,
         })
+    }
+
+    /// Seeds `crypto`, which throws until then. Every isolate needs its own secret seed.
+    pub fn seed_crypto(&mut self, entropy: [u8; 32]) {
+        self.engine.seed_crypto(entropy);
+    }
+
+    pub(crate) fn has_global(&self, name: &str) -> bool {
+        self.engine.has_global(name)
+    }
+
+    /// Points the stack trace of a failure at the source files.
+    fn locate(&self, mut failure: Failure) -> Failure {
+        let map = || {
+            self.source_map
+                .get_or_init(|| SourceMap::of(&self.deployment.source))
+        };
+        failure.log = failure.log.map(|text| map().translate(&text));
+        failure
     }
 
     /// The loaded deployment.
@@ -187,6 +214,7 @@ impl Isolate {
             None => Err(calls::broken(name, "the call lost its transaction")),
         };
         judged.map_err(|failure| {
+            let failure = self.locate(failure);
             match (&failure.log, &failure.error) {
                 (Some(why), _) => tracing::warn!(target: "app", function = name, "{why}"),
                 (None, CallError::Refused(problem)) if problem.code == code::BUDGET => {
@@ -430,7 +458,7 @@ pub(super) fn inspect(
     let meter = Rc::new(Meter::new(limits));
     let slot: Slot = Rc::new(RefCell::new(None));
     meter.begin(limits, deadline);
-    let engine = Engine::new(&meter, &slot)?;
+    let engine = Engine::new(&meter, &slot, source)?;
     engine.load(source)?;
     let manifest = bundle::manifest(&engine.describe()?, origin)?;
     // What an isolate will do, so that a bundle which loads here also serves.

@@ -6,6 +6,7 @@ mod callee;
 mod calls;
 mod collation;
 mod engine;
+mod globals;
 mod heap;
 mod host;
 mod integers;
@@ -15,6 +16,7 @@ mod meter;
 mod names;
 mod plain;
 mod promises;
+pub mod source_map;
 mod stack;
 
 use flower_api::manifest::Manifest;
@@ -57,6 +59,24 @@ impl BundleError {
             problems: vec![problem.into()],
         }
     }
+}
+
+/// Whether a module imports anything but the SDK, and so needs a bundler.
+pub fn has_imports(source: &str) -> bool {
+    let mut before = [""; 3];
+    crate::admin::lint::tokens::tokens(source)
+        .iter()
+        .any(|token| {
+            let imports = matches!(
+                before,
+                [_, _, "import"] | [_, "}" | "*", "from"] | ["import" | "as", _, "from"]
+            );
+            before = [before[1], before[2], token.text];
+            let quotes = ['"', '\''];
+            imports
+                && token.text.starts_with(quotes)
+                && token.text.trim_matches(quotes) != engine::SDK_NAME
+        })
 }
 
 /// Runs the bundle under limits in a throwaway isolate and extracts what it declares.

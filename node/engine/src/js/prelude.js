@@ -6,11 +6,13 @@
 // BigInts) cannot be wrapped: the largest numbers take seconds for one, and the allocation
 // after it ends the call; the node waits that long before it gives a worker up.
 // `ambient()` notes that the call read its clock or a random number.
-(function (charge, log, ambient) {
+// `extensions` are the scripts in globals/ that the bundle needs, and `native` their host functions.
+(function (charge, log, ambient, extensions, native) {
   "use strict";
   const { apply, construct, ownKeys } = Reflect;
   const { defineProperty, freeze, getOwnPropertyDescriptor, getPrototypeOf } = Object;
   const { isArray } = Array;
+  const isView = globalThis.ArrayBuffer?.isView;
   const { floor, max, min, imul } = Math;
   const LONGEST_ARRAY = 1_000_000;
   const LONGEST_NORMALIZED = 20_000;
@@ -44,9 +46,9 @@
   // --- nothing ambient -------------------------------------------------------------------
 
   const gone = [
-    "eval", "Proxy", "WeakRef", "FinalizationRegistry", "SharedArrayBuffer", "Atomics",
-    "ArrayBuffer", "DataView", "performance", "Performance", "queueMicrotask", "gc",
-    "DOMException", "navigator", "setTimeout", "setInterval",
+    "eval", "WeakRef", "FinalizationRegistry", "SharedArrayBuffer", "Atomics",
+    "performance", "Performance", "queueMicrotask", "gc",
+    "navigator", "setTimeout", "setInterval",
     // They catch what ends a script, once for each of their resources.
     "DisposableStack", "AsyncDisposableStack",
   ];
@@ -184,6 +186,7 @@
   function tooLong(n) {
     throw new RangeError(`an array of ${n} elements is too long; the limit is ${LONGEST_ARRAY}`);
   }
+  const arrayLikes = new Set();
   function lengthOf(list) {
     let n;
     if (isArray(list)) n = list.length;
@@ -193,10 +196,9 @@
       const own = list === null || list === undefined
         ? undefined
         : getOwnPropertyDescriptor(Object(list), "length");
-      if (own === undefined || typeof own.value !== "number") {
-        throw new TypeError("this array method must be called on an array");
-      }
-      n = own.value;
+      const typed = own === undefined && isView?.(list) && arrayLikes.has(getPrototypeOf(list));
+      n = typed ? list.length : own?.value;
+      if (typeof n !== "number") throw new TypeError("this array method must be called on an array");
     }
     if (n > LONGEST_ARRAY) tooLong(n);
     return n > 0 ? n : 0;
@@ -610,6 +612,11 @@
   }
   hide(globalThis, "console", console);
 
+  // Values that `heritable` moves behind accessors; they must be frozen too.
+  const inherited = [];
+  hide(globalThis, "self", globalThis);
+  for (const install of extensions) install({ charge, cost, hide, replace, heritable, note, arrayLikes, native });
+
   // --- freeze ---------------------------------------------------------------------------------
 
   // A frozen prototype would forbid `error.name = …` on its heirs too: such properties become
@@ -618,6 +625,7 @@
     const own = getOwnPropertyDescriptor(object, key);
     if (own === undefined || !("value" in own) || !own.configurable) return;
     const { value, enumerable } = own;
+    inherited.push(value);
     defineProperty(object, key, {
       get() { return value; },
       set(given) {
@@ -633,7 +641,7 @@
   const errors = [Error, TypeError, RangeError, SyntaxError, ReferenceError, EvalError, URIError];
   if (globalThis.AggregateError) errors.push(AggregateError);
   for (const kind of errors) {
-    for (const key of ["name", "message", "toString"]) heritable(kind.prototype, key);
+    for (const key of ["name", "message", "toString", "constructor"]) heritable(kind.prototype, key);
   }
   for (const key of ["toString", "toLocaleString", "valueOf", "hasOwnProperty", "constructor"]) {
     heritable(Object.prototype, key);
@@ -653,6 +661,7 @@
     [][Symbol.iterator](), ""[Symbol.iterator](), new Map().entries(), new RealSet().values(),
     "".matchAll(/x/g), (function* () {})(), [].values().map?.((x) => x), Iterators,
     Object.getOwnPropertyDescriptor(Map, Symbol.species)?.get, Real, RealArray, RealSet, RealRegExp,
+    ...inherited,
   ]) visit(made);
   if (Iterators !== undefined && globalThis.Iterator.from) {
     visit(globalThis.Iterator.from({ next() { return { done: true }; } }));

@@ -4,6 +4,7 @@ mod api;
 mod derived;
 mod determinism;
 mod examples;
+mod globals;
 mod hostile;
 mod jobs;
 mod locale;

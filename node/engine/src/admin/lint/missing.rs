@@ -6,7 +6,7 @@ use std::ops::Range;
 use flower_api::manifest::Manifest;
 use serde::Serialize;
 
-use super::{first_parameter, is, line, tokens::tokens};
+use super::{first_parameter, is, source::Source, tokens::tokens};
 
 /// Methods of tables.
 const METHODS: [&str; 8] = [
@@ -17,6 +17,9 @@ const METHODS: [&str; 8] = [
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Missing {
+    /// The source file, if the bundle has a source map.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<String>,
     /// Line of the source, from 1.
     pub line: usize,
     /// What there is not, and what there is, for people.
@@ -44,8 +47,13 @@ impl<'a> Function<'a> {
 /// Whatever has the name that a function gives the database and a property that is a table is a
 /// database, in a helper too. A table that there is not says nothing of the object, so that counts
 /// within such a function only.
-pub(super) fn find(source: &str, functions: &[Function], manifest: &Manifest) -> Vec<Missing> {
-    let tokens = tokens(source);
+pub(super) fn find(
+    source: &Source,
+    code: &str,
+    functions: &[Function],
+    manifest: &Manifest,
+) -> Vec<Missing> {
+    let tokens = tokens(code);
     let mut out = Vec::new();
     for (n, five) in tokens.windows(5).enumerate() {
         let [db, first, table, second, member] = five else {
@@ -74,8 +82,8 @@ pub(super) fn find(source: &str, functions: &[Function], manifest: &Manifest) ->
             }
             _ => continue,
         };
-        let line = line(source, db.at);
-        out.push(Missing { line, what });
+        let (file, line) = source.position(db.at);
+        out.push(Missing { file, line, what });
     }
     out
 }

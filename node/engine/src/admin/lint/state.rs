@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{
     is,
+    source::Source,
     tokens::{Token, is_word, tokens},
 };
 
@@ -12,12 +13,13 @@ const MUTATORS: [&str; 9] = [
     "set", "add", "delete", "clear", "push", "pop", "shift", "unshift", "splice",
 ];
 
-/// A warning for each such variable. `functions` are names and source texts.
+/// A warning for each such variable in `code`. `functions` are names and source texts.
 pub(super) fn warnings<'a>(
-    source: &str,
+    source: &Source,
+    code: &str,
     functions: impl Iterator<Item = &'a (String, String)>,
 ) -> Vec<String> {
-    let (mut variables, mut warnings) = (module_variables(&tokens(source)), Vec::new());
+    let (mut variables, mut warnings) = (module_variables(&tokens(code)), Vec::new());
     for (function, text) in functions {
         let tokens = tokens(text);
         let is_local = |name| {
@@ -28,8 +30,10 @@ pub(super) fn warnings<'a>(
         for (at, Token { text: name, .. }) in tokens.iter().enumerate().skip(2) {
             if variables.contains(name) && is_modified(&tokens, at) && !is_local(*name) {
                 variables.remove(name);
+                let place =
+                    source.location(code.find(text).map_or(0, |begin| begin + tokens[at].at));
                 warnings.push(format!(
-                    "{function} modifies the module variable {name}, which is not replicated and is \
+                    "{place}: {function} modifies the module variable {name}, which is not replicated and is \
                      shared between partitions; store its value in a table"
                 ));
             }
@@ -98,7 +102,12 @@ mod tests {
                 "let n = 0; const cache = new Map(); var ring = timer(); mutation({});",
                 function.1
             );
-            super::warnings(&source, [&function].into_iter()).len()
+            super::warnings(
+                &super::Source::new(&source),
+                &source,
+                [&function].into_iter(),
+            )
+            .len()
         };
         for write in [
             "n++",

@@ -77,6 +77,7 @@ impl Isolate {
         };
         calls::result(name, &function, outcome, false, &self.limits)
             .map(drop)
+            .map_err(|failure| self.locate(failure))
             .map_err(|failure| failure.log.as_deref().map_or(failure.error, failed))
     }
 }

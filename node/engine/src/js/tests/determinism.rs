@@ -65,8 +65,8 @@ fn dates_know_no_local_zone() {
 #[test]
 fn ambient_names_are_gone() {
     let mut world = function(
-        "return ['eval', 'Proxy', 'WeakRef', 'FinalizationRegistry', 'SharedArrayBuffer',
-           'Atomics', 'performance', 'Uint8Array', 'ArrayBuffer', 'queueMicrotask', 'setTimeout',
+        "return ['eval', 'WeakRef', 'FinalizationRegistry', 'SharedArrayBuffer',
+           'Atomics', 'performance', 'queueMicrotask', 'setTimeout',
            'DisposableStack', 'require', 'process', 'fetch', 'std', 'os', 'print'].filter((n) => n in globalThis)",
     );
     assert_eq!(world.f(), json!([]));

@@ -312,6 +312,80 @@ fn builtins_that_ignore_interrupts_are_capped_or_charged() {
     all_end(&["internal", "budget", "done"], UNINTERRUPTED);
 }
 
+/// There is no deadline here, and a hundred iterations alone would use no gas.
+#[test]
+fn typed_arrays_proxies_and_web_apis_use_gas() {
+    let setup = "const a = new Uint8Array(1e6), s = 'a'.repeat(9e4);
+        const liar = () => { let n = 0; return new Proxy([], {
+          get get() { return n++ > 1 ? undefined : (list) => { list.length = 4e9; return 1 } } }) };";
+    for work in [
+        "a.fill(1)",
+        "a.fill(1, -1e6, { valueOf: () => 1e6 })",
+        "a.copyWithin(1, 0)",
+        "a.reverse()",
+        "a.sort()",
+        "a.slice()",
+        "a.indexOf(1)",
+        "a.includes(1)",
+        "a.set(a)",
+        "a.set({ length: 1e6 })",
+        "String(a)",
+        "a.toHex()",
+        "a.forEach(Math.abs)",
+        "Object.defineProperty(a, 'length', { value: 0 }).fill(1)",
+        "[].reverse.call(a)",
+        "new a.constructor(1e6)",
+        "new Uint8Array({ length: 1e6 })",
+        "Uint8Array.from({ length: 1e6 })",
+        "a.buffer.slice()",
+        "new ArrayBuffer(0, { maxByteLength: 1e6 }).resize(1e6)",
+        "const p = liar(); p.x; [].reverse.call(p)",
+        "const p = liar(); p.x; [].sort.call(p)",
+        "const p = new Proxy({}, { getPrototypeOf: () => p }); p instanceof Array",
+        "Object.keys(new Proxy({}, { ownKeys: () => Object.keys(a.subarray(0, 2e4)) }))",
+        "Object.keys(new Proxy({}, { ownKeys: () => ({ length: 4e9 }) }))",
+        "new TextDecoder().decode(a)",
+        "new TextEncoder().encode(s)",
+        "atob(s)",
+        "structuredClone(a)",
+        "new URL('a:' + s)",
+        "new URLSearchParams(s)",
+        "crypto.getRandomValues(a.subarray(0, 65536))",
+    ] {
+        let body = format!("{setup} for (let i = 0; i < 100; i++) try {{ {work} }} catch {{}}");
+        let mut world = function_with(
+            &body,
+            Limits {
+                gas: 100,
+                ..tight()
+            },
+        );
+        world.isolate.seed_crypto([0; 32]);
+        println!("{work}");
+        assert_eq!(
+            world.fails("f", json!({})).setting.as_deref(),
+            Some("FLOWER_LIMIT_GAS")
+        );
+    }
+}
+
+#[test]
+fn typed_arrays_proxies_and_web_apis_stay_within_heap_and_stack() {
+    all_end(
+        &["internal", "budget"],
+        &[
+            "new Float64Array(4e6)",
+            "const all = []; for (;;) all.push(new TextEncoder().encode('x'.repeat(1e6)))",
+            "const a = new Uint8Array(8e6); for (;;) try { a.indexOf(1) } catch {}",
+            "class Long extends Uint8Array { get length() { return 2 ** 50 } } [].reverse.call(new Long())",
+            "let p = []; for (let i = 0; i < 2e4; i++) p = new Proxy(p, {}); return p.x",
+            "let a = []; for (let i = 0; i < 2e4; i++) a = [a]; structuredClone(a)",
+            "new URL('https://' + 'é'.repeat(1e6))",
+            "throw new URL('blob:'.repeat(19000)).origin",
+        ],
+    );
+}
+
 #[test]
 fn a_script_that_catches_its_budget_fails_all_the_same() {
     let source = "

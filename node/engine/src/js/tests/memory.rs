@@ -74,6 +74,8 @@ fn any_allocation_may_fail() {
 
 /// Scripts that need large blocks, which QuickJS allocates one by one.
 const GREEDY: &[&str] = &[
+    "return new TextDecoder().decode(structuredClone(new TextEncoder().encode(btoa('é'.repeat(9000)))).sort())",
+    "return Object.keys(new Proxy([...new URL('a:?' + 'b'.repeat(9000)).searchParams], { ownKeys: Reflect.ownKeys }))",
     "return JSON.stringify(JSON.parse('[' + '{\"a\":[1,\"x\"]},'.repeat(3000) + '1]'))",
     "return 'ab'.repeat(9000).split('b').sort().join('-').replaceAll('a', 'xyz').toUpperCase()",
     "return 'abc'.repeat(3000).replace(/b(c)/g, (m, x) => x + x).match(/(?:c+)a?/g).length",

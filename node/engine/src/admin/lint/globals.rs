@@ -1,0 +1,124 @@
+//! Finds uses of Node.js and browser globals that the runtime lacks. Libraries are included,
+//! because one that catches the `ReferenceError` returns a wrong result silently.
+
+use std::collections::BTreeMap;
+
+use super::{
+    is,
+    source::Source,
+    tokens::{Token, tokens},
+};
+
+fn remedy(global: &str) -> Option<&'static str> {
+    Some(match global {
+        "setTimeout" | "setInterval" | "setImmediate" | "queueMicrotask" => {
+            "declare a timer to run code later"
+        }
+        "fetch" | "XMLHttpRequest" | "WebSocket" | "Request" | "Response" | "Headers"
+        | "FormData" | "AbortController" => "call outside services from a queue worker",
+        "Buffer" | "Blob" | "ReadableStream" | "SharedArrayBuffer" => {
+            "use Uint8Array and TextEncoder"
+        }
+        "process" | "localStorage" | "sessionStorage" => "keep settings and state in a table",
+        "Intl" => "format values in the client",
+        "performance" | "Temporal" => "use Date",
+        "require" => "use import",
+        "window" | "global" => "use globalThis",
+        "document"
+        | "navigator"
+        | "DOMParser"
+        | "EventTarget"
+        | "WebAssembly"
+        | "WeakRef"
+        | "FinalizationRegistry"
+        | "Atomics"
+        | "eval" => "a call that reaches this code will fail",
+        _ => return None,
+    })
+}
+
+/// A warning for each global and file, unless the file declares the name or tests it with
+/// `typeof`. `exists` says whether the loaded bundle has defined a global.
+pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<String> {
+    let tokens = tokens(source.text);
+    let (mut lines, mut end, mut file) = (source.lines(), 0, None);
+    let mut mentions = BTreeMap::<_, Vec<usize>>::new();
+    for (n, token) in tokens.iter().enumerate() {
+        while end <= token.at
+            && let Some((line, of)) = lines.next()
+        {
+            (end, file) = (end + line.len(), of);
+        }
+        if let (Some(file), Some(remedy)) = (file, remedy(token.text))
+            && before(&tokens, n) != "."
+        {
+            mentions
+                .entry((file, token.text, remedy))
+                .or_default()
+                .push(n);
+        }
+    }
+    mentions.retain(|(_, name, _), all| {
+        !exists(name) && !all.iter().any(|n| is_bound_or_tested(&tokens, *n))
+    });
+    let warnings = mentions.iter().filter_map(|((_, name, remedy), all)| {
+        let first = all.iter().find(|n| is_use(&tokens, **n))?;
+        Some(format!(
+            "{}: {name} is not available in Flower; {remedy}",
+            source.location(tokens[*first].at)
+        ))
+    });
+    warnings.collect()
+}
+
+fn before<'a>(tokens: &[Token<'a>], n: usize) -> &'a str {
+    tokens[..n].last().map_or("", |token| token.text)
+}
+
+fn is_bound_or_tested(tokens: &[Token], n: usize) -> bool {
+    ["typeof", "let", "var", "const", "function", "class"].contains(&before(tokens, n))
+        || [",", ")", "}", "]", "="]
+            .iter()
+            .any(|next| is(tokens, n + 1, &[next]))
+}
+
+/// Whether the name is called or has a property read. `name(…) {` defines a method.
+fn is_use(tokens: &[Token], n: usize) -> bool {
+    if !is(tokens, n + 1, &["("]) {
+        return is(tokens, n + 1, &["."]) || is(tokens, n + 1, &["?", "."]);
+    }
+    let mut depth = 0;
+    let close = (n + 1..tokens.len()).find(|at| {
+        depth += i32::from(tokens[*at].text == "(") - i32::from(tokens[*at].text == ")");
+        depth == 0
+    });
+    close.is_some_and(|close| !is(tokens, close + 1, &["{"]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_unguarded_uses_of_missing_globals_are_reported() {
+        let count = |code| warnings(&Source::new(code), |name| name == "Buffer").len();
+        for code in [
+            "fetch(a); fetch(b)",
+            "if (process.env.X) {}",
+            "new Intl.Collator()",
+            "window?.x",
+        ] {
+            assert_eq!(count(code), 1, "{code}");
+        }
+        for code in [
+            "typeof process === 'object' && process.env",
+            "rows.map((document) => document.id)",
+            "function process(x) {} process(1)",
+            "class A { fetch(x = f()) {} } a.fetch(1)",
+            "x = { window: 'fetch(a)' }",
+            "Buffer.from(x)",
+        ] {
+            assert_eq!(count(code), 0, "{code}");
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Maps positions in a bundle to its source files, through an inline source map.
+
+use sourcemap::{DecodedMap, SourceMapBuilder};
+
+use super::engine::BUNDLE_NAME;
+
+const COMMENT: &str = "\n//# sourceMappingURL=";
+/// Larger maps are ignored: a decoded map is several times as large, and outside the heap limit.
+const MAX_BYTES: usize = 2 << 20;
+
+/// Splits a bundle into its code and the URL in its final source map comment, which may be empty.
+pub(crate) fn split(bundle: &str) -> (&str, &str) {
+    let bundle = bundle.trim_end();
+    let (code, last) = bundle.split_at(bundle.rfind('\n').unwrap_or(0));
+    last.strip_prefix(COMMENT)
+        .map_or((bundle, ""), |url| (code, url))
+}
+
+/// Whether a source file belongs to an installed package.
+pub(crate) fn is_library(file: &str) -> bool {
+    file.contains("node_modules/")
+}
+
+fn decode(url: &str) -> Option<sourcemap::SourceMap> {
+    match sourcemap::decode_data_url(url).ok()? {
+        DecodedMap::Regular(map) => Some(map),
+        _ => None,
+    }
+}
+
+/// Shrinks a bundle's inline source map by keeping one position per line of library code.
+/// Returns `None` if the bundle has no valid map.
+pub fn compact(bundle: &str) -> Option<String> {
+    let (code, url) = split(bundle);
+    let (mut compacted, mut previous) = (SourceMapBuilder::new(None), None);
+    for token in decode(url)?.tokens() {
+        let (to, from, file) = (token.get_dst(), token.get_src(), token.get_source());
+        if previous.replace(to.0) != Some(to.0) || !file.is_some_and(is_library) {
+            compacted.add(to.0, to.1, from.0, from.1, file, None, false);
+        }
+    }
+    let url = compacted.into_sourcemap().to_data_url().ok()?;
+    Some(format!("{code}{COMMENT}{url}\n"))
+}
+
+/// A bundle's source map. Without a valid one, positions stay as they are.
+pub(crate) struct SourceMap(Option<sourcemap::SourceMap>);
+
+impl SourceMap {
+    pub fn of(bundle: &str) -> Self {
+        Self(
+            Some(split(bundle).1)
+                .filter(|url| url.len() <= MAX_BYTES)
+                .and_then(decode),
+        )
+    }
+
+    pub fn exists(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// The file, line and column of the last mapping at or before a position. All count from 1.
+    pub fn find(&self, line: u32, column: u32) -> Option<(&str, u32, u32)> {
+        let token = self
+            .0
+            .as_ref()?
+            .lookup_token(line.checked_sub(1)?, column.saturating_sub(1))?;
+        let (line, column) = token.get_src();
+        Some((
+            token.get_source()?,
+            line.saturating_add(1),
+            column.saturating_add(1),
+        ))
+    }
+
+    /// Rewrites the bundle positions in a stack trace or an error message.
+    pub fn translate(&self, text: &str) -> String {
+        let mut pieces = text.split(BUNDLE_NAME);
+        let mut out = pieces.next().unwrap_or_default().to_owned();
+        for piece in pieces {
+            out += &self
+                .translate_position(piece)
+                .unwrap_or_else(|| format!("{BUNDLE_NAME}{piece}"));
+        }
+        out
+    }
+
+    fn translate_position(&self, text: &str) -> Option<String> {
+        let (line, rest) = number(text)?;
+        let (column, rest) = number(rest)?;
+        let (file, line, column) = self.find(line, column)?;
+        Some(format!("{file:.300}:{line}:{column}{rest}"))
+    }
+}
+
+/// Parses a leading `:123`.
+fn number(text: &str) -> Option<(u32, &str)> {
+    let text = text.strip_prefix(':')?;
+    let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
+    Some((text[..text.len() - rest.len()].parse().ok()?, rest))
+}
