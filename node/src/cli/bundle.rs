@@ -1,9 +1,11 @@
-//! A bundle on this side: read from its file, looked into, and what its deployment did.
+//! Reads, builds and checks an application's bundle on the client side.
+
+mod esbuild;
 
 use std::{
     fs::File,
     io::{self, Read},
-    path::Path,
+    path::{Path, PathBuf},
 };
 
 use flower_api::{
@@ -17,6 +19,7 @@ use flower_engine::{
 };
 
 use crate::config::CallLimits;
+use esbuild::Esbuild;
 
 /// A person's fence: of no FlowerCluster, against no configuration.
 pub(crate) fn by_hand() -> Fence {
@@ -41,8 +44,31 @@ pub(crate) fn given(app: &Path) -> Result<String, String> {
     }
 }
 
-/// Reads a bundle from a file.
+/// The bundle of an application. A self-contained JavaScript module is used as it is.
 pub(crate) fn read(app: &Path) -> Result<String, String> {
+    let text = read_entry(app)?;
+    if !needs_bundler(app, &text) {
+        return Ok(text);
+    }
+    let bundle = Esbuild::new(app).and_then(|esbuild| esbuild.bundle());
+    bundle.map_err(|e| format!("cannot bundle {}: {e}", app.display()))
+}
+
+/// The files that the result of [`read`] depends on; `None` if the application does not build.
+pub(crate) fn inputs(app: &Path) -> Option<Vec<PathBuf>> {
+    match needs_bundler(app, &read_entry(app).ok()?) {
+        true => Esbuild::new(app).ok()?.inputs().ok(),
+        false => Some(vec![app.canonicalize().ok()?]),
+    }
+}
+
+fn needs_bundler(app: &Path, text: &str) -> bool {
+    let extension = app.extension().and_then(|extension| extension.to_str());
+    matches!(extension, Some("ts" | "mts" | "tsx" | "jsx")) || js::has_imports(text)
+}
+
+/// Reads the entry module without bundling it.
+pub(crate) fn read_entry(app: &Path) -> Result<String, String> {
     let text = File::open(app).and_then(source);
     text.map_err(|e| format!("cannot read bundle {}: {e}", app.display()))
 }
@@ -59,19 +85,6 @@ fn source(input: impl Read) -> io::Result<String> {
     super::text::decode(&bytes)
 }
 
-/// What to do about a file that is no JavaScript, by its name.
-pub(crate) fn hint(app: &Path) -> Option<String> {
-    let kind = app.extension()?.to_str()?;
-    let kinds = ["ts", "mts", "tsx", "jsx"];
-    kinds.contains(&kind).then(|| {
-        let app = app.display();
-        format!(
-            "Compile the .{kind} file first: npx esbuild {app} --bundle --format=esm \
-             --external:@flower/sdk --outfile=app.js"
-        )
-    })
-}
-
 /// What a bundle declares, and what is wrong with it though it loads. Its gas is limited, so that this
 /// ends.
 pub(crate) fn looked_into(source: &str, limits: &CallLimits) -> Option<(Manifest, Found)> {
@@ -84,12 +97,17 @@ pub(crate) fn looked_into(source: &str, limits: &CallLimits) -> Option<(Manifest
 /// What will fail whenever it is called or read, a line each.
 pub(crate) fn errors(found: &Found) -> Vec<String> {
     let misuses = found.misuses.iter().map(|misuse| {
-        let line = misuse.line.map(|line| format!(", line {line}"));
+        let line = misuse
+            .line
+            .map(|line| format!(", {}", lint::location(misuse.file.as_deref(), line)));
         let (name, line) = (&misuse.derived, line.unwrap_or_default());
         format!("error: derived value {name}{line}: {}", misuse.what)
     });
     let missing = found.missing.iter();
-    let missing = missing.map(|missing| format!("error: line {}: {}", missing.line, missing.what));
+    let missing = missing.map(|missing| {
+        let place = lint::location(missing.file.as_deref(), missing.line);
+        format!("error: {place}: {}", missing.what)
+    });
     misuses.chain(missing).collect()
 }
 

@@ -1,6 +1,9 @@
 //! `flower check`: looks into a bundle before it is deployed. Deploys nothing.
 
-use std::path::PathBuf;
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
 
 use clap::Args;
 use flower_api::manifest::Manifest;
@@ -17,8 +20,11 @@ use crate::config::CallLimits;
 
 #[derive(Debug, Args)]
 pub(super) struct CheckArgs {
-    /// The application, a single JavaScript module; - for standard input.
+    /// The application's JavaScript or TypeScript entry module; - for a bundle on standard input.
     app: PathBuf,
+    /// If the check passes, write the bundle to this file, for a ConfigMap or `kubectl flower deploy`.
+    #[arg(long, value_name = "FILE")]
+    emit: Option<PathBuf>,
     /// Compare with the deployed application and exit with 3 if a change can lose data. Without
     /// this flag, no node is contacted.
     #[arg(long)]
@@ -57,11 +63,8 @@ struct Against {
 pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure> {
     let source = bundle::given(&args.app).map_err(Failure::here)?;
     let limits = CallLimits::default();
-    let manifest =
-        js::inspect(&source, &limits.engine(), &js::Deadline::never()).map_err(|why| {
-            let hint = bundle::hint(&args.app).map_or_else(String::new, |hint| format!("\n{hint}"));
-            Failure::here(format!("{why}{hint}"))
-        })?;
+    let manifest = js::inspect(&source, &limits.engine(), &js::Deadline::never())
+        .map_err(|why| Failure::here(why.to_string()))?;
     let deployment = Deployment::fresh(&source, manifest.clone());
     let hash = deployment.hash.clone();
     let isolate = Isolate::new(deployment.into(), &limits.engine())
@@ -84,11 +87,14 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
         manifest,
         against,
     };
+    let losses = report.against.as_ref().map_or(0, Against::losses);
+    if let (Some(file), 0, None) = (&args.emit, losses, wrong(&report.found)) {
+        emit(&args.app, &source, file).map_err(Failure::here)?;
+    }
     match output {
         Output::Json => print::json(&report)?,
         Output::Text => print(&report),
     }
-    let losses = report.against.as_ref().map_or(0, Against::losses);
     match (losses, wrong(&report.found), output) {
         (0, None, _) => Ok(()),
         // The report has said it.
@@ -100,6 +106,26 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
              rows do not match the new schema"
         ))),
     }
+}
+
+fn emit(app: &Path, source: &str, file: &Path) -> Result<(), String> {
+    let name = file.display();
+    if let Ok(existing) = file.canonicalize()
+        && bundle::inputs(app).is_some_and(|inputs| {
+            inputs
+                .iter()
+                .flat_map(fs::canonicalize)
+                .any(|input| input == existing)
+        })
+    {
+        return Err(format!(
+            "{name} is a source file of the application; choose another file for --emit"
+        ));
+    }
+    let directory = file.parent().map_or(Ok(()), fs::create_dir_all);
+    directory
+        .and_then(|()| fs::write(file, source))
+        .map_err(|e| format!("cannot write {name}: {e}"))
 }
 
 /// What would fail, whatever is deployed now.
@@ -175,9 +201,11 @@ fn print_found(found: &Found) {
     }
     for place in &found.whole_tables {
         print::line(format_args!(
-            "  line {}: {} scans the whole table {}; use an index range to read only matching \
+            "  {}: {} scans the whole table {}; use an index range to read only matching \
              rows",
-            place.line, place.text, place.table
+            lint::location(place.file.as_deref(), place.line),
+            place.text,
+            place.table
         ));
     }
     for advice in &found.advice {

@@ -1,4 +1,4 @@
-//! `flower dev`: a local node or cluster whose application is redeployed when its file changes.
+//! `flower dev`: a local node or cluster whose application is redeployed when its files change.
 //! It uses the admin API like any other client; a rejected bundle leaves the previous one active.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -32,14 +32,15 @@ use crate::{
     server::{logging, run::Running},
 };
 
+mod clock;
 mod cluster;
 mod form;
 mod layout;
 mod say;
 mod watch;
 
-use layout::Layout;
-pub(crate) use layout::Size;
+use clock::TestClock;
+use layout::{Layout, Size};
 use say::Say;
 
 /// A laptop has other things to do with its memory.
@@ -53,15 +54,26 @@ const NOT_HERE: [&str; 2] = ["FLOWER_AUTH_DIR", "FLOWER_TLS_DIR"];
 /// How long the node may take to lead itself.
 const START: Duration = Duration::from_secs(30);
 
+/// The flags of `flower dev` beyond [`DevArgs`].
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub(crate) struct Options {
+    #[command(flatten)]
+    size: Size,
+    /// For tests: deploy once and stop the application's clock. Each line of standard input
+    /// advances it by that many milliseconds, and the node exits when the input ends.
+    #[arg(long, conflicts_with_all = ["data", "replicas", "groups"])]
+    test_clock: bool,
+}
+
 /// Runs until Ctrl-C.
 pub fn run(args: DevArgs, json: bool) -> ExitCode {
-    run_sized(&args, Size::default(), json)
+    run_with(&args, Options::default(), json)
 }
 
 /// Runs a node or a cluster until Ctrl-C.
-pub(crate) fn run_sized(args: &DevArgs, size: Size, json: bool) -> ExitCode {
+pub(crate) fn run_with(args: &DevArgs, options: Options, json: bool) -> ExitCode {
     let say = Say::new(json);
-    match start(args, size, &say) {
+    match start(args, options, &say) {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
             say.failed(&why);
@@ -70,9 +82,9 @@ pub(crate) fn run_sized(args: &DevArgs, size: Size, json: bool) -> ExitCode {
     }
 }
 
-fn start(args: &DevArgs, size: Size, say: &Say) -> Result<(), String> {
-    let layout = Layout::choose(args, size)?;
-    bundle::read(&args.app)?;
+fn start(args: &DevArgs, options: Options, say: &Say) -> Result<(), String> {
+    let layout = Layout::choose(args, options.size)?;
+    bundle::read_entry(&args.app)?;
     let (_temporary, data) = match &args.data {
         Some(folder) => (None, folder.clone()),
         None => {
@@ -93,7 +105,7 @@ fn start(args: &DevArgs, size: Size, say: &Say) -> Result<(), String> {
     logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
     let prepared = Prepared::new(config, Host::default())?;
     abort_on_panic();
-    runtime()?.block_on(session(args, prepared, say))
+    runtime()?.block_on(session(args, options, prepared, say))
 }
 
 /// What makes it the one node of this computer is fixed; the environment may set the rest.
@@ -162,7 +174,12 @@ fn look_for_ports(ports: RangeInclusive<u16>) -> Result<(), String> {
 }
 
 /// From the node's start to its end.
-async fn session(args: &DevArgs, prepared: Prepared, say: &Say) -> Result<(), String> {
+async fn session(
+    args: &DevArgs,
+    options: Options,
+    prepared: Prepared,
+    say: &Say,
+) -> Result<(), String> {
     let ports = prepared.config.ports;
     look_for_ports(ports.client..=ports.admin)?;
     let dev = Dev::new(args, &prepared.config);
@@ -172,11 +189,25 @@ async fn session(args: &DevArgs, prepared: Prepared, say: &Say) -> Result<(), St
         .await
         .map_err(|e| e.to_string())?;
     parts.node.consensus.standalone = true;
+    let clock = options
+        .test_clock
+        .then(|| TestClock::install(&mut parts.env));
     let tasks = parts.env.tasks.clone();
     let running = Running::start(parts).await.map_err(|e| e.to_string())?;
     let work = async {
         dev.lead().await?;
-        dev.work(args.data.as_ref(), say).await
+        let Some((clock, service)) = clock.zip(running.service()) else {
+            return dev.work(args.data.as_ref(), say).await;
+        };
+        say.started(&dev.app, &dev.url, &dev.admin.0, None);
+        if !dev
+            .deploy(bundle::read(&dev.app)?, &dev.url, false, say)
+            .await
+        {
+            return Err("the application was not deployed".to_owned());
+        }
+        clock.serve(&service.consensus, say).await;
+        Ok(())
     };
     let worked = tokio::select! {
         worked = work => worked,
@@ -217,16 +248,14 @@ impl Dev {
 
     async fn work(&self, data: Option<&PathBuf>, say: &Say) -> Result<(), String> {
         let url = &self.url;
-        let mut changes = watch::Changes::of(&self.app)?;
-        say.started(&self.app, url, data);
+        let mut builds = watch::Builds::of(&self.app);
+        say.started(&self.app, url, &self.admin.0, data);
         let mut hinted = false;
         loop {
-            match bundle::read(&self.app) {
+            match builds.next().await {
                 Ok(source) => hinted |= self.deploy(source, url, !hinted, say).await,
-                // Between two writes of an editor the file may be gone.
                 Err(why) => say.failed(&why),
             }
-            changes.next().await?;
         }
     }
 

@@ -29,6 +29,7 @@ mod failure;
 mod footprint;
 mod fork;
 mod import;
+mod init;
 mod jobs;
 mod partition;
 pub(crate) mod print;
@@ -78,7 +79,9 @@ pub enum Output {
 enum Command {
     /// Run a cluster node. Every flag can also be set as an environment variable.
     Serve,
-    /// Run an application on a local node or cluster and redeploy it when its file changes.
+    /// Create a TypeScript project with a small application and a test.
+    Init(init::InitArgs),
+    /// Run an application on a local node or cluster and redeploy it when its files change.
     ///
     /// The environment variables of `serve` apply, except those for addresses, data and tokens:
     /// the node listens on loopback only, stores its data in --data, and requires no token.
@@ -86,7 +89,7 @@ enum Command {
         #[command(flatten)]
         args: DevArgs,
         #[command(flatten)]
-        size: dev::Size,
+        options: dev::Options,
     },
     /// Validate a bundle and show its declarations and the changes it would make.
     ///
@@ -159,7 +162,7 @@ enum Command {
 /// Arguments of `flower dev`.
 #[derive(Debug, Clone, Args)]
 pub struct DevArgs {
-    /// The application, a single JavaScript module.
+    /// The application's JavaScript or TypeScript entry module.
     pub app: PathBuf,
     /// Data directory; by default a temporary directory that is removed on exit.
     #[arg(long, value_name = "DIR")]
@@ -195,13 +198,16 @@ pub fn run() -> ExitCode {
             let serve = matches.subcommand_matches("serve");
             return serve::run(serve.unwrap_or(&matches));
         }
-        Command::Dev { args, size } => return dev::run_sized(&args, size, output == Output::Json),
+        Command::Dev { args, options } => {
+            return dev::run_with(&args, options, output == Output::Json);
+        }
         Command::Completions { shell } => {
             let mut text = Vec::new();
             clap_complete::generate(shell, &mut command(), "flower", &mut text);
             print::line(String::from_utf8_lossy(&text).trim_end());
             Ok(())
         }
+        Command::Init(args) => init::init(args, output),
         Command::Check(args) => block_on(check::check(args, output)),
         Command::Deploy(args) => block_on(deploy::deploy(args, output)),
         Command::Call(args) => block_on(call::call(args, output)),

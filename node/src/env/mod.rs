@@ -160,6 +160,10 @@ pub trait Clock: Send + Sync {
     fn mono(&self) -> Mono;
     /// Resolves when the monotonic clock has reached `at`.
     fn sleep_until(&self, at: Mono) -> Fut<'static, ()>;
+    /// Resolves when a test has moved the wall clock from `from_ms`. Other clocks never resolve.
+    fn stepped(&self, _from_ms: u64) -> Fut<'static, ()> {
+        Box::pin(std::future::pending())
+    }
 }
 
 /// A stream of bytes in both directions.

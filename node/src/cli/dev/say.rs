@@ -33,7 +33,7 @@ impl Say {
         }
     }
 
-    pub(super) fn started(&self, app: &Path, url: &str, data: Option<&PathBuf>) {
+    pub(super) fn started(&self, app: &Path, url: &str, admin: &str, data: Option<&PathBuf>) {
         let kept = data.map_or_else(
             || {
                 "in a temporary directory that is removed on exit (use --data DIR to keep it)"
@@ -41,13 +41,14 @@ impl Say {
             },
             |dir| format!("in {}", dir.display()),
         );
+        let console = format!("{admin}/console/");
         let text = format!(
-            "Flower is listening at {url}. Data is stored {kept}.\nWatching {}. Press Ctrl-C to \
-             stop.",
+            "Flower is listening at {url}. Data is stored {kept}.\nWeb console: {console}\n\
+             Watching {}. Press Ctrl-C to stop.",
             app.display()
         );
         self.event(
-            &json!({ "event": "started", "url": url, "data": data }),
+            &json!({ "event": "started", "url": url, "adminUrl": admin, "consoleUrl": console, "data": data }),
             &text,
         );
     }
@@ -107,9 +108,6 @@ impl Say {
         for error in problem.iter().flat_map(|problem| &problem.errors) {
             text += &format!("\n  {}", error.detail);
         }
-        if let Some(hint) = bundle::hint(app) {
-            text += &format!("\n{hint}");
-        }
         text += match before {
             _ if why.code() == Some(partitions::code::REJECTED) => {
                 "\nThe other partitions run the new version. Save the file to retry."
@@ -129,6 +127,13 @@ impl Say {
         } else {
             print::complain(why);
         }
+    }
+
+    pub(super) fn clock(&self, now_ms: u64, error: Option<&str>) {
+        self.event(
+            &json!({ "event": "clock", "nowMs": now_ms, "error": error }),
+            error.unwrap_or(&format!("The clock is at {now_ms} ms.")),
+        );
     }
 
     pub(super) fn stopping(&self) {

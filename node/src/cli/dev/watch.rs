@@ -1,31 +1,81 @@
-//! Tells when the text of a file has changed. Watches its folder, because editors replace
-//! files, and looks every second too, because some file systems tell nothing.
+//! Rebuilds an application when one of its files changes. Watches their directories, because
+//! editors replace files, and also polls, because some file systems send no events.
 
 use std::{
+    collections::BTreeSet,
     path::{Path, PathBuf},
-    time::Duration,
+    time::{Duration, SystemTime},
 };
 
 use notify::{RecommendedWatcher, RecursiveMode, Watcher};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, task::spawn_blocking};
+
+use crate::cli::bundle;
 
 /// Editors write in several steps.
 const SETTLE: Duration = Duration::from_millis(60);
 const LOOK: Duration = Duration::from_secs(1);
 
-pub(super) struct Changes {
-    path: PathBuf,
-    seen: Option<Vec<u8>>,
+/// The successive bundles of an application.
+pub(super) struct Builds {
+    app: PathBuf,
+    /// Absent after a failed build, whose inputs are unknown. It is then retried every second.
+    changes: Option<Changes>,
+    last: Option<Result<String, String>>,
+}
+
+impl Builds {
+    pub(super) fn of(app: &Path) -> Self {
+        Self {
+            app: app.to_owned(),
+            changes: None,
+            last: None,
+        }
+    }
+
+    /// Waits for a bundle or an error that differs from the last one.
+    pub(super) async fn next(&mut self) -> Result<String, String> {
+        loop {
+            match &mut self.changes {
+                Some(changes) => changes.next().await,
+                None if self.last.is_some() => tokio::time::sleep(LOOK).await,
+                None => {}
+            }
+            let app = self.app.clone();
+            // Watching starts first, so that an edit during the build is not missed.
+            let build = move || (bundle::inputs(&app).map(Changes::of), bundle::read(&app));
+            let (changes, built) = spawn_blocking(build)
+                .await
+                .unwrap_or_else(|e| (None, Err(e.to_string())));
+            self.changes = changes.filter(|_| built.is_ok());
+            if self.last.as_ref() != Some(&built) {
+                return self.last.insert(built).clone();
+            }
+        }
+    }
+}
+
+/// The modification time and size of each file that exists.
+type Versions = Vec<Option<(SystemTime, u64)>>;
+
+fn versions(files: &[PathBuf]) -> Versions {
+    let version = |file: &PathBuf| {
+        let metadata = file.metadata().ok()?;
+        Some((metadata.modified().ok()?, metadata.len()))
+    };
+    files.iter().map(version).collect()
+}
+
+struct Changes {
+    files: Vec<PathBuf>,
+    seen: Versions,
     events: mpsc::Receiver<()>,
     _watcher: Option<RecommendedWatcher>,
 }
 
 impl Changes {
-    /// Changes of `path` from now on.
-    pub(super) fn of(path: &Path) -> Result<Self, String> {
-        let path = path
-            .canonicalize()
-            .map_err(|e| format!("{}: {e}", path.display()))?;
+    /// Changes of `files` from now on.
+    fn of(files: Vec<PathBuf>) -> Self {
         let (tell, events) = mpsc::channel(1);
         let watcher = notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
             // Reading is an event too: looking at the file must not be a reason to look again.
@@ -35,37 +85,36 @@ impl Changes {
             // Full: somebody will look anyway.
             let _ = tell.try_send(());
         });
-        let folder = path.parent().unwrap_or(Path::new("/")).to_owned();
         let watcher = watcher.and_then(|mut watcher| {
-            watcher.watch(&folder, RecursiveMode::NonRecursive)?;
+            for directory in BTreeSet::from_iter(files.iter().filter_map(|file| file.parent())) {
+                watcher.watch(directory, RecursiveMode::NonRecursive)?;
+            }
             Ok(watcher)
         });
-        let seen = std::fs::read(&path).ok();
-        Ok(Self {
-            path,
-            seen,
+        Self {
+            seen: versions(&files),
+            files,
             events,
             _watcher: watcher.ok(),
-        })
+        }
     }
 
-    /// Waits for another text than the one seen last.
-    pub(super) async fn next(&mut self) -> Result<(), String> {
+    /// Waits until a file has changed and the writes have stopped.
+    async fn next(&mut self) {
         loop {
             // A watcher that ended leaves the looking.
             let event = tokio::time::timeout(LOOK, self.events.recv()).await;
             if matches!(event, Ok(None)) {
                 tokio::time::sleep(LOOK).await;
             }
-            let before = std::fs::read(&self.path).ok();
-            if before.is_none() || before == self.seen {
+            let before = versions(&self.files);
+            if before == self.seen {
                 continue;
             }
             tokio::time::sleep(SETTLE).await;
-            let text = std::fs::read(&self.path).ok();
-            if text.is_some() && text == before {
-                self.seen = text;
-                return Ok(());
+            if versions(&self.files) == before {
+                self.seen = before;
+                return;
             }
         }
     }
@@ -80,14 +129,14 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let app = dir.path().join("app.js");
         std::fs::write(&app, "1").unwrap();
-        let mut changes = Changes::of(&app).unwrap();
+        let mut builds = Builds::of(&app);
+        assert_eq!(builds.next().await.unwrap(), "1");
         std::fs::write(&app, "22").unwrap();
-        changes.next().await.unwrap();
+        assert_eq!(builds.next().await.unwrap(), "22");
         let next = dir.path().join("app.js.tmp");
         std::fs::write(&next, "333").unwrap();
         std::fs::rename(&next, &app).unwrap();
-        changes.next().await.unwrap();
-        assert_eq!(changes.seen.as_deref(), Some(&b"333"[..]));
+        assert_eq!(builds.next().await.unwrap(), "333");
     }
 
     #[tokio::test]
@@ -95,7 +144,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let app = dir.path().join("app.js");
         std::fs::write(&app, "1").unwrap();
-        let mut changes = Changes::of(&app).unwrap();
+        let mut changes = Changes::of(vec![app.clone()]);
         for _ in 0..20 {
             std::fs::read(&app).unwrap();
         }
@@ -105,13 +154,9 @@ mod tests {
         assert!(changes.events.recv().await.is_some());
     }
 
-    #[test]
-    fn a_file_that_is_not_there_is_named() {
-        assert!(
-            Changes::of(Path::new("/no/such/app.js"))
-                .err()
-                .unwrap()
-                .contains("/no/such/app.js")
-        );
+    #[tokio::test]
+    async fn a_file_that_is_not_there_is_named() {
+        let built = Builds::of(Path::new("/no/such/app.js")).next().await;
+        assert!(built.unwrap_err().contains("/no/such/app.js"));
     }
 }

@@ -94,6 +94,7 @@ impl Scheduler {
                 Ok(()) = deployments.changed() => None,
                 Ok(()) = applied.changed(), if deploying || agenda.has_timers => None,
                 () = self.env.sleep(sleep), if next.is_some() => None,
+                () = self.env.clock.stepped(now), if next.is_some() => None,
                 else => return Ok(()),
             };
             while let Some((ran, run)) = finished {

@@ -1,0 +1,104 @@
+//! `flower init`: creates a TypeScript project.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use serde_json::json;
+
+use super::{Failure, Output, print};
+
+/// Pairs each path with the contents of the file between `$prefix` and `$suffix`.
+macro_rules! embed {
+    ($prefix:literal, $suffix:literal, [$($path:literal),* $(,)?]) => {
+        &[$(($path, include_str!(concat!($prefix, $path, $suffix)))),*]
+    };
+}
+
+type Files = &'static [(&'static str, &'static str)];
+
+const PROJECT: Files = embed!(
+    "init/",
+    ".template",
+    [
+        "package.json",
+        "tsconfig.json",
+        "src/app.ts",
+        "src/schema.ts",
+        "test/app.test.ts"
+    ]
+);
+/// Kept if they exist, as they do in most new repositories.
+const OPTIONAL: Files = embed!("init/", ".template", [".gitignore", "README.md"]);
+/// The SDK and the client are not on the npm registry, so each project gets a copy.
+const PACKAGES: Files = embed!(
+    "../../sdk/",
+    "",
+    [
+        "package.json",
+        "index.js",
+        "index.d.ts",
+        "jobs.js",
+        "testing.js",
+        "testing.d.ts",
+        "client/package.json",
+        "client/client.js",
+        "client/client.d.ts",
+        "client/worker.js",
+    ]
+);
+const VENDOR: &str = "vendor/flower";
+
+#[derive(Debug, Args)]
+pub(super) struct InitArgs {
+    /// The project directory; created if it does not exist.
+    #[arg(default_value = ".")]
+    dir: PathBuf,
+    /// Only write or replace the SDK and client in vendor/flower, for an existing project.
+    #[arg(long)]
+    sdk_only: bool,
+}
+
+pub(super) fn init(InitArgs { dir, sdk_only }: InitArgs, output: Output) -> Result<(), Failure> {
+    let within = |dir: &Path, files: Files| {
+        Vec::from_iter(files.iter().map(|(path, text)| (dir.join(path), *text)))
+    };
+    let mut files = within(&dir.join(VENDOR), PACKAGES);
+    if !sdk_only {
+        files.splice(..0, within(&dir, PROJECT));
+        if let Some((path, _)) = files.iter().find(|(path, _)| path.exists()) {
+            return Err(Failure::here(format!(
+                "{} already exists; nothing was written. Choose another directory, or use --sdk-only \
+                 to add the SDK to this project",
+                path.display()
+            )));
+        }
+        files.extend(
+            within(&dir, OPTIONAL)
+                .into_iter()
+                .filter(|(path, _)| !path.exists()),
+        );
+    }
+    for (path, text) in &files {
+        fs::create_dir_all(path.parent().unwrap_or(&dir))
+            .and_then(|()| fs::write(path, text))
+            .map_err(|e| Failure::here(format!("cannot write {}: {e}", path.display())))?;
+    }
+    if output == Output::Json {
+        let paths = files.iter().map(|(path, _)| path.to_string_lossy());
+        return print::json(&json!({ "files": Vec::from_iter(paths) }));
+    }
+    let dir = std::path::absolute(&dir).unwrap_or(dir);
+    let dir = dir.display();
+    print::line(match sdk_only {
+        true => format!(
+            "Wrote {VENDOR} in {dir}. In that directory, run:\n  npm install ./{VENDOR} ./{VENDOR}/client"
+        ),
+        false => format!(
+            "Created a project in {dir}. In that directory, run:\n  npm install\n  npm test\n  npm run dev"
+        ),
+    });
+    Ok(())
+}

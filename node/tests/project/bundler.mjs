@@ -1,0 +1,119 @@
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { createInterface } from "node:readline";
+import { test } from "node:test";
+import { connect } from "../../sdk/client/client.js";
+import { start } from "../../sdk/testing.js";
+import { project } from "./project.mjs";
+
+const APP = `import { query } from "@flower/sdk";
+import { value } from "./lib/value";
+export const read = query({ args: {} }, (): number => value() + 1);`;
+
+test("a new project installs, type-checks, passes its test and builds", (t) => {
+  const { run, read, write } = project(t, { "README.md": "mine" }, { packages: false });
+  run("flower init && npm install --prefer-offline --no-audit --no-fund && npm run check && npm run build");
+  assert.match(run("npm test"), /pass 1/);
+  assert.match(run("flower check - < dist/app.js"), /functions: add, finish, list/);
+  write("src/app.ts", "mine");
+  write("vendor/flower/index.js", "old");
+  assert.match(run("flower init", 1), /package.json already exists/);
+  run("flower init --sdk-only");
+  assert.deepEqual([read("README.md"), read("src/app.ts")], ["mine", "mine"]);
+  assert.match(read("vendor/flower/index.js"), /export/);
+  for (const directory of ["vendor/flower", "vendor/flower/client"]) {
+    run(`cd ${directory} && ls ${JSON.parse(read(`${directory}/package.json`)).files.join(" ")}`);
+  }
+});
+
+test("a plain module is used unchanged, without esbuild or Node.js", (t) => {
+  const source = `import { query } from '@flower/sdk'; // import "x"\nexport const q = query({}, () => 'import a from "b"');`;
+  const { run, read, write } = project(t, { "app.js": source }, { packages: false });
+  const check = 'f=$(command -v flower); PATH=/nonexistent "$f" check app.js --emit out.js';
+  run(check);
+  assert.equal(read("out.js"), source);
+  for (const line of ['import "a"', 'import a from "a"', "import * as a from 'a'", 'export*from"a"', 'export { a } from "a"']) {
+    write("app.js", line);
+    assert.match(run(check, 1), /npm install --save-dev esbuild/);
+  }
+});
+
+test("bundles are reproducible, deploy, and report errors at their source", async (t) => {
+  const files = { "src/app.ts": APP, "src/lib/value.ts": "export const value = () => 1;" };
+  const { run, read, write, path } = project(t, files);
+  const other = project(t, files);
+  run("flower check src/app.ts --emit out.js");
+  other.run("cd src/lib && flower check ../app.ts --emit ../../out.js");
+  assert.equal(read("out.js"), other.read("out.js"));
+  assert.match(run("flower check src/app.ts --emit src/lib/value.ts", 1), /is a source file/);
+
+  const app = await start(path("src/app.ts"));
+  t.after(app.stop);
+  assert.equal(await app.client.query("read"), 2);
+  write("src/lib/value.ts", "type N = number;\n\nexport function value(): N {\n  throw new Error('no');\n}");
+  run(`FLOWER_ADMIN_URL=${app.adminUrl} flower deploy src/app.ts`);
+  await assert.rejects(app.client.query("read"), /at value \(src\/lib\/value.ts:4:\d+\)\n.*src\/app.ts:3:/);
+
+  for (const [source, message] of [
+    ["\n\nexport const value = missing();", /missing is not defined.*src\/lib\/value.ts:3:/],
+    ["\nexport const value = ;", /src\/lib\/value.ts:2:/],
+    ["export { readFileSync as value } from 'node:fs';", /Node.js modules are not available/],
+  ]) {
+    write("src/lib/value.ts", source);
+    assert.match(run("flower check src/app.ts", 1), message);
+  }
+});
+
+test("warnings name source files and spare harmless library code", (t) => {
+  const { run, path } = project(t, {
+    "node_modules/lib/index.js": `export async function later(db) { return db.notes.all(); }
+      export const debug = () => typeof process === "object" && process.env.DEBUG;
+      export const hex = (text) => Buffer.from(text).toString("hex");`,
+    "app.ts": `import { mutation, t, table } from "@flower/sdk";
+      export * from "lib";
+      table("notes", { text: t.text() });
+      let calls: number = 0;
+      export const add = mutation({}, (tx) => {
+        calls++;
+        setTimeout(() => {}, 1);
+        tx.notes.all();
+        tx.nots.get("1");
+      });`,
+  });
+  const report = run("flower check app.ts --emit out.js", 1);
+  assert.deepEqual(report.match(/\S+:\d+: \S+ \w+/g), [
+    "app.ts:9: the application",
+    "app.ts:8: notes.all() scans",
+    "app.ts:7: setTimeout is",
+    "node_modules/lib/index.js:3: Buffer is",
+    "app.ts:6: add modifies",
+  ]);
+  assert.ok(!existsSync(path("out.js")));
+});
+
+test("flower dev follows every input and recovers from a failed build", { timeout: 120_000 }, async (t) => {
+  const { path, write } = project(t, { "app.ts": APP, "lib/value.ts": "export const value = () => 1;" });
+  // The helper finds free ports.
+  const probe = await start(path("app.ts"));
+  await probe.stop();
+  const dev = spawn("flower", ["dev", path("app.ts"), "--output=json", "--port", new URL(probe.url).port]);
+  t.after(() => dev.kill() && once(dev, "exit"));
+  const lines = createInterface({ input: dev.stdout })[Symbol.asyncIterator]();
+  const next = async (name) => {
+    const event = JSON.parse((await lines.next()).value);
+    return event.event === name ? event : next(name);
+  };
+  assert.equal((await next("started")).consoleUrl, `${probe.adminUrl}/console/`);
+  await next("deployed");
+  write("lib/value.ts", "import n from '../data/n.json'; export const value = () => n;");
+  assert.match((await next("failed")).message, /n\.json/);
+  const client = connect(probe.url);
+  assert.equal(await client.query("read"), 2);
+  for (const n of [10, 20]) {
+    write("data/n.json", `${n}`);
+    await next("deployed");
+    assert.equal(await client.query("read"), n + 1);
+  }
+});

@@ -1,0 +1,34 @@
+import assert from "node:assert/strict";
+import { execFileSync, spawnSync } from "node:child_process";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+const repository = (path) => fileURLToPath(new URL(path, import.meta.url));
+
+/** A temporary directory with these files. With `packages`, it can import the SDK and the test tools. */
+export function project(t, files, { packages = true } = {}) {
+  const parent = mkdtempSync(join(tmpdir(), "flower-project-"));
+  t.after(() => rmSync(parent, { recursive: true }));
+  const path = (file) => join(parent, "my app", file);
+  const write = (file, text) => {
+    mkdirSync(dirname(path(file)), { recursive: true });
+    writeFileSync(path(file), text);
+  };
+  for (const [file, text] of Object.entries(files)) write(file, text);
+  if (packages) {
+    const tools = execFileSync(repository("../npm/install"), { encoding: "utf8" }).trim();
+    symlinkSync(join(tools, "node_modules"), join(parent, "node_modules"));
+    write("package.json", '{ "type": "module" }');
+    mkdirSync(path("node_modules/@flower"), { recursive: true });
+    symlinkSync(repository("../../sdk"), path("node_modules/@flower/sdk"));
+  }
+  /** Runs a shell command, checks its exit code and returns its output. */
+  const run = (command, code = 0) => {
+    const { status, stdout, stderr } = spawnSync(command, { cwd: path(""), shell: true, encoding: "utf8" });
+    assert.equal(status, code, `${command}\n${stdout}${stderr}`);
+    return stdout + stderr;
+  };
+  return { path, write, run, read: (file) => readFileSync(path(file), "utf8") };
+}
