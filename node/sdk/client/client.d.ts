@@ -4,9 +4,17 @@ export type Json = null | boolean | number | string | Json[] | { [key: string]: 
 /** How fresh a read must be; `session` by default: never older than what this client has seen. */
 export type ReadClass = "local" | "session" | "fresh" | { bounded: number };
 
+/** A JWT from the identity provider, if the user is signed in. */
+export type UserToken = string | null | undefined;
+
 export interface Options {
   /** The client token, or a function that is called for every request to get it. */
   token?: string | (() => string | Promise<string>);
+  /**
+   * Calls as an end user, or anonymously if there is no token. A function is called for every
+   * request; with `refresh`, it should renew the token. Use a new client when the user changes.
+   */
+  userToken?: UserToken | ((request: { refresh: boolean }) => UserToken | Promise<UserToken>);
   /** Replaces the global `fetch`. */
   fetch?: typeof fetch;
   /** The partition of all calls, watches and workers; `_` if the option is omitted. */
@@ -162,11 +170,11 @@ export interface Client {
 type Types<Kind, F> = F extends { readonly "~types"?: infer T }
   ? Extract<T, { kind: Kind; args: any; result: any }>
   : never;
-type Names<App, Kind> = {
+export type Names<App, Kind> = {
   [K in keyof App & string]: [Types<Kind, App[K]>] extends [never] ? never : K;
 }[keyof App & string];
-type Args<App, Kind, K extends keyof App> = Types<Kind, App[K]>["args"];
-type Result<App, Kind, K extends keyof App> = Sent<Types<Kind, App[K]>["result"]>;
+export type Args<App, Kind, K extends keyof App> = Types<Kind, App[K]>["args"];
+export type Result<App, Kind, K extends keyof App> = Sent<Types<Kind, App[K]>["result"]>;
 /** JSON has no undefined. */
 type Sent<T> = T extends undefined | void ? null : T;
 /** Arguments may be left out where none is required. */

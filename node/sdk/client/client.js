@@ -25,6 +25,10 @@ const WAIT_MAX_MS = 60_000;
 /** After a failure at a group's own URL, calls use the URLs given to `connect` for this long. */
 const DETOUR_MS = 30_000;
 
+/** Marks a signed-out user, whom `flower dev` would otherwise give full access. */
+const ANONYMOUS = "Anonymous";
+const TOKEN_REJECTED = ["token-expired", "unauthenticated"];
+
 /** A clock that is behind the leader's by more is wrong. */
 const CLOCK_BEHIND_MS = 60_000;
 
@@ -73,7 +77,8 @@ function uuidAt(time) {
 export function connect(url, options = {}) {
   // `urls.map(connect)` passes an index.
   const given = typeof options === "number" ? {} : options;
-  checkOptions("connect", given, ["token", "fetch", "partition", "groupUrl"]);
+  checkOptions("connect", given, ["token", "userToken", "fetch", "partition", "groupUrl"]);
+  if ("userToken" in given && given.token) throw new TypeError("connect(): pass token or userToken, not both");
   // A tenant name that is missing by mistake must not select the default partition.
   if ("partition" in given) partitionName(given.partition);
   return new Client([url].flat(), given);
@@ -375,6 +380,10 @@ class Client {
   /** @type {Map<string, Client>} The root's open clients of other partitions. */
   #others = new Map();
   #token;
+  /** @type {((request: { refresh: boolean }) => unknown) | undefined} */
+  #userToken;
+  /** @type {Promise<unknown> | undefined} A token refresh that concurrent requests share. */
+  #refreshing;
   #fetch;
   #closing = new AbortController();
   #watcher;
@@ -382,7 +391,8 @@ class Client {
   #answered = false;
   revision = 0;
 
-  constructor(urls, { token, fetch = globalThis.fetch, partition = "_", groupUrl } = {}) {
+  constructor(urls, options) {
+    const { token, userToken, fetch = globalThis.fetch, partition = "_", groupUrl } = options;
     if (urls.length === 0) throw new TypeError("connect() requires at least one node URL");
     if (groupUrl !== undefined && typeof groupUrl !== "function") {
       throw new TypeError("connect(): groupUrl must be a function from a group's number to its URL");
@@ -392,6 +402,7 @@ class Client {
     this.#groupUrl = groupUrl;
     this.#partition = partitionName(partition);
     this.#token = token;
+    if ("userToken" in options) this.#userToken = typeof userToken === "function" ? userToken : () => userToken;
     this.#fetch = (...request) => fetch(...request);
     this.#watcher = new Watcher({
       send: (...request) => this.#send(...request),
@@ -410,7 +421,7 @@ class Client {
     if (partitionName(name) === root.#partition || root.#closing.signal.aborted) return root;
     let client = root.#others.get(name);
     if (client === undefined) {
-      const options = { token: root.#token, fetch: root.#fetch, groupUrl: root.#groupUrl, partition: name };
+      const options = { fetch: root.#fetch, groupUrl: root.#groupUrl, partition: name };
       client = new Client(root.#urls, options);
       client.#root = root;
       root.#others.set(name, client);
@@ -496,13 +507,29 @@ class Client {
     if (revision > this.revision) this.revision = revision;
   }
 
-  /** Sends one request. `path` is relative to the partition. */
-  async #send({ method, path, headers, body, signal }) {
+  /** @param {boolean} refresh */
+  async #authorization(refresh) {
+    if (this.#userToken === undefined) {
+      const token = typeof this.#token === "function" ? await this.#token() : this.#token;
+      return token && `Bearer ${token}`;
+    }
+    if (refresh) {
+      this.#refreshing ??= Promise.resolve(this.#userToken({ refresh })).finally(() => {
+        this.#refreshing = undefined;
+      });
+    }
+    const token = await (this.#refreshing ?? this.#userToken({ refresh }));
+    return token ? `Bearer ${token}` : ANONYMOUS;
+  }
+
+  /** Sends a request, and once more if its user token is rejected. `path` is relative to the partition. */
+  async #send(request, refresh = false) {
+    const { method, path, headers, body, signal } = request;
     const all = { "content-type": "application/json", ...headers };
     let url;
     try {
-      const token = typeof this.#token === "function" ? await this.#token() : this.#token;
-      if (token) all.authorization = `Bearer ${token}`;
+      const authorization = await this.#root.#authorization(refresh);
+      if (authorization) all.authorization = authorization;
       new Headers(all);
       url = `${this.#router.url()}/v1/p/${this.#partition}${path}`;
     } catch (cause) {
@@ -512,6 +539,10 @@ class Client {
     const response = await this.#fetch(url, { method, headers: all, body, signal });
     this.#root.#answered = true;
     this.#router.learn(response);
+    if (response.status === 401 && !refresh && this.#root.#userToken && all.authorization !== ANONYMOUS) {
+      const problem = await problemOf(response.clone());
+      if (TOKEN_REJECTED.includes(problem?.code) && problem.outcome !== "unknown") return this.#send(request, true);
+    }
     return response;
   }
 
@@ -684,10 +715,13 @@ class Watcher {
     this.#running = false;
   }
 
-  /** The whole watch is refused: its queries are told. */
+  /** Reports a failure of the stream to all its queries. */
   #failed(error) {
-    // Those that an onError begins meanwhile are not told of it.
-    for (const { onError } of [...this.#queries.values()]) {
+    // A copy, because callbacks may add queries.
+    for (const query of [...this.#queries.values()]) {
+      const { onError } = query;
+      // The next stream resends the result, which tells the callback that the error is over.
+      query.etag = undefined;
       if (onError) call(() => onError(error, { revision: this.#revision }));
       else complain(this.#told, "the watch stream failed", error);
     }
@@ -799,6 +833,8 @@ class Watcher {
         return undefined;
       case "error": {
         if (told.q === undefined) {
+          // Reconnecting gets a new token, or else reports the rejection.
+          if (TOKEN_REJECTED.includes(told.problem.code)) return 0;
           this.#failed(fromProblem(told.problem));
           return REFUSED_MS;
         }

@@ -1,0 +1,49 @@
+import type { ReactElement, ReactNode } from "react";
+import type { Args, Client, FlowerError, Json, MutateOptions, Names, Result, TypedClient } from "./client.js";
+import type { AnyClient, List } from "./pages.js";
+
+export interface QueryState<T> {
+  /** Absent while loading, after an error, and for a skipped query. */
+  data?: T;
+  error?: FlowerError;
+  loading: boolean;
+}
+
+type Empty = Record<never, never>;
+/** Arguments may be omitted if none is required. */
+type Params<A, Rest extends unknown[] = []> = Empty extends A ? [args?: A, ...Rest] : [args: A, ...Rest];
+
+export interface MutationState<A, T> {
+  /** Runs the mutation. A failure rejects the promise and sets `error`. */
+  mutate(...params: Params<A, [options?: MutateOptions]>): Promise<T>;
+  pending: boolean;
+  /** The failure of the latest call. */
+  error?: FlowerError;
+}
+
+/** Provides the client to the hooks. Replacing it discards all results. */
+export function FlowerProvider(props: { client: AnyClient; children?: ReactNode }): ReactElement;
+/** The provider's client. */
+export function useClient(): Client;
+/** The live result of a query. `null` arguments skip it. */
+export function useQuery<T = Json>(name: string, args?: object | null): QueryState<T>;
+/** A live list from a query that accepts `cursor` and `endCursor` and returns `{ rows, cursor }`. */
+export function usePaginatedQuery<Row = Json>(name: string, args?: object | null): List<Row>;
+/** A mutation and the state of its calls. */
+export function useMutation<T = Json>(name: string): MutationState<object, T>;
+
+/** The same hooks with an application's types: `typedHooks<typeof app>()`. */
+export function typedHooks<App>(): {
+  useClient(): TypedClient<App>;
+  useQuery<K extends Names<App, "query">>(
+    name: K,
+    ...params: Params<Args<App, "query", K> | null>
+  ): QueryState<Result<App, "query", K>>;
+  usePaginatedQuery<K extends Names<App, "query">>(
+    name: K,
+    ...params: Params<Omit<Args<App, "query", K>, "cursor" | "endCursor"> | null>
+  ): List<Result<App, "query", K> extends { rows: readonly (infer Row)[] } ? Row : never>;
+  useMutation<K extends Names<App, "mutation">>(
+    name: K,
+  ): MutationState<Args<App, "mutation", K>, Result<App, "mutation", K>>;
+};

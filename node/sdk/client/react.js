@@ -1,0 +1,86 @@
+// React hooks. Their types and documentation are in react.d.ts.
+
+import { createContext, createElement, useCallback, useContext, useEffect, useState } from "react";
+import { watchPages } from "./pages.js";
+
+/** @import { Client, FlowerError, MutateOptions } from "./client.js" */
+/** @import { List } from "./pages.js" */
+/** @import { QueryState } from "./react.js" */
+
+const Context = createContext(/** @type {Client | null} */ (null));
+
+/** @param {{ client: Client, children?: import("react").ReactNode }} props */
+export function FlowerProvider({ client, children }) {
+  return createElement(Context.Provider, { value: client }, children);
+}
+
+export function useClient() {
+  const client = useContext(Context);
+  if (!client) throw new Error("no Flower client; wrap the application in <FlowerProvider client={connect(url)}>");
+  return client;
+}
+
+/**
+ * The latest state of a subscription. It is never that of another client or other arguments.
+ * @template State
+ * @param {(client: Client, name: string, args: object, onChange: (state: State) => void) => () => void} subscribe
+ * @param {string} name
+ * @param {object | null} args
+ */
+function useSubscription(subscribe, name, args) {
+  const client = useClient();
+  const key = JSON.stringify([name, args]);
+  const [latest, setLatest] = useState(/** @type {{ client: Client, key: string, state: State } | null} */ (null));
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `key` compares the name and arguments by value.
+  useEffect(() => {
+    if (args === null) return;
+    const stop = subscribe(client, name, args, (state) => setLatest({ client, key, state }));
+    return () => {
+      stop();
+      setLatest(null);
+    };
+  }, [subscribe, client, key]);
+  return latest?.client === client && latest.key === key ? latest.state : undefined;
+}
+
+/** @type {(client: Client, name: string, args: object, onChange: (state: QueryState<unknown>) => void) => () => void} */
+const watchQuery = (client, name, args, onChange) =>
+  client.watch(name, args, (data) => onChange({ data, loading: false }), {
+    onError: (error) => onChange({ error, loading: false }),
+  });
+
+/** @type {(name: string, args?: object | null) => QueryState<unknown>} */
+export function useQuery(name, args = {}) {
+  return useSubscription(watchQuery, name, args) ?? { loading: args !== null };
+}
+
+const EMPTY = Object.freeze({ rows: [], hasMore: false, loadMore() {} });
+
+/** @type {(name: string, args?: object | null) => List<unknown>} */
+export function usePaginatedQuery(name, args = {}) {
+  return useSubscription(watchPages, name, args) ?? { ...EMPTY, loading: args !== null };
+}
+
+/** @param {string} name */
+export function useMutation(name) {
+  const client = useClient();
+  const [running, setRunning] = useState(0);
+  const [error, setError] = useState(/** @type {FlowerError | undefined} */ (undefined));
+  /** @type {(args?: object, options?: MutateOptions) => Promise<unknown>} */
+  const mutate = useCallback(
+    (args, options) => {
+      setRunning((count) => count + 1);
+      setError(undefined);
+      const result = client.mutate(name, args, options);
+      // This also marks the rejection as handled, for callers that only render `error`.
+      result.catch(setError).finally(() => setRunning((count) => count - 1));
+      return result;
+    },
+    [client, name],
+  );
+  return { mutate, pending: running > 0, error };
+}
+
+export function typedHooks() {
+  return { useClient, useQuery, usePaginatedQuery, useMutation };
+}
