@@ -109,6 +109,16 @@ fn the_client_keeps_partitions_apart_and_follows_a_move() {
 }
 
 #[test]
+fn end_users_are_authenticated_and_isolated() {
+    cluster_script("users.mjs");
+}
+
+#[test]
+fn deployments_are_staged_activated_and_rolled_back() {
+    cluster_script("staging.mjs");
+}
+
+#[test]
 fn the_client_trusts_a_private_ca_and_reports_rejected_certificates() {
     let dir = tempfile::tempdir().unwrap();
     let issued = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();

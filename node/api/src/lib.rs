@@ -17,6 +17,7 @@ pub mod plain;
 pub mod ports;
 pub mod report;
 pub mod sizing;
+pub mod staging;
 pub mod tls;
 pub mod tokens;
 pub mod transport;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{ClusterId, GroupId, MemberId, Revision};
+use crate::staging::StageState;
 
 /// Life cycle of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -257,6 +258,9 @@ pub struct BuildInfo {
     pub done: u64,
     /// How many there are to walk, estimated when it began.
     pub total: u64,
+    /// Present if it waits for an explicit activation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<StageState>,
 }
 
 impl std::fmt::Display for BuildInfo {
@@ -264,7 +268,13 @@ impl std::fmt::Display for BuildInfo {
         let hash = self.hash.get(..12).unwrap_or(&self.hash);
         // The estimate may have been too low.
         let total = self.total.max(self.done);
-        write!(f, "building {hash}: {} of {total} rows", self.done)
+        match self.stage {
+            None => write!(f, "building {hash}: {} of {total} rows", self.done),
+            Some(StageState::Backfilling) => {
+                write!(f, "staging {hash}: {} of {total} rows", self.done)
+            }
+            Some(StageState::Ready) => write!(f, "staged {hash}: ready to activate"),
+        }
     }
 }
 

@@ -18,10 +18,12 @@ pub use active::ActiveCache;
 pub(crate) use build::Step;
 pub use build::{Build, FailedBuild, failed, pending};
 pub use compare::{Difference, Impact, compare};
+pub use history::previous;
 pub use layout::Layout;
 pub use page::{Evaluated, Hopeless, Page, PageEnd, PageError, PageTask, page};
 #[cfg(feature = "planted")]
 pub use planted::Planted;
+pub use staging::plan_staging;
 
 /// Whether a test has injected the named bug. Constant `false` without the `planted` feature.
 macro_rules! is_planted {
@@ -198,7 +200,7 @@ pub fn plan_deployment(
     managed_by: Option<&str>,
     revision: Revision,
 ) -> Result<PlannedDeployment, DeployError> {
-    plan::plan(view, source, manifest, managed_by, revision)
+    plan::plan(view, source, manifest, managed_by, revision, None)
 }
 
 /// At most `most` (at least 1) entries and cells that indexes, deployments and builds of the
@@ -215,12 +217,14 @@ mod active;
 mod build;
 mod compare;
 mod diff;
+mod history;
 pub(crate) mod layout;
 mod page;
 mod plan;
 #[cfg(feature = "planted")]
 mod planted;
 mod record;
+mod staging;
 mod sweep;
 #[cfg(test)]
 mod tests;

@@ -22,7 +22,7 @@ use serde::{Deserialize, Serialize};
 pub use command::{Change, Command, Floor, execute};
 pub use keys::owner_of;
 pub use records::{Cursor, Records};
-pub use rollout::{is_outdated, shared_bundle};
+pub use rollout::{is_outdated, shared_bundles};
 
 /// A valid partition name. Cheap to clone; the default is `_`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -1,5 +1,7 @@
 //! `flower deploy` and `flower prepare-stop`.
 
+mod staging;
+
 use std::{
     path::PathBuf,
     time::{Duration, Instant},
@@ -25,14 +27,23 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(super) struct DeployArgs {
-    /// The application, a single JavaScript module; - for standard input.
-    app: PathBuf,
+    /// The application, a JavaScript or TypeScript module; - for standard input.
+    #[arg(required_unless_present = "Switch", conflicts_with = "Switch")]
+    app: Option<PathBuf>,
+    /// Backfill indexes and derived values, but keep the current version active.
+    #[arg(long, conflicts_with = "Switch")]
+    stage: bool,
+    #[command(flatten)]
+    switch: staging::Switch,
     #[command(flatten)]
     at: AdminTarget,
 }
 
 pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failure> {
-    let source = bundle::given(&args.app).map_err(Failure::here)?;
+    let Some(app) = &args.app else {
+        return staging::switch(&args.at.client()?, &args.switch, output).await;
+    };
+    let source = bundle::given(app).map_err(Failure::here)?;
     let (client, at) = args.at.client()?;
     let call = Deploy {
         fence: bundle::by_hand(),
@@ -41,9 +52,12 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     };
     let looked = bundle::looked_into(&call.source, &CallLimits::default());
     for error in looked.iter().flat_map(|(_, found)| bundle::errors(found)) {
-        print::complain(format_args!("{}: {error}", args.app.display()));
+        print::complain(format_args!("{}: {error}", app.display()));
     }
-    let what = format!("deploying {}", args.app.display());
+    if args.stage {
+        return staging::stage(&(client, at), call.source, output).await;
+    }
+    let what = format!("deploying {}", app.display());
     let deployed = match showing(&what, deploy_at_leader(&client, &at, &call)).await {
         Ok(deployed) => deployed,
         Err(error) => match begun(&error) {
@@ -128,7 +142,7 @@ pub(crate) async fn built(
             return Ok(Err("no deployment is active".to_owned()));
         };
         match (found.build, found.failed_build) {
-            (Some(build), _) if build.hash == hash => tell(&build),
+            (Some(build), _) if build.hash == hash && build.stage.is_none() => tell(&build),
             _ if found.hash == hash => return Ok(Ok(())),
             (None, Some(failed)) if failed.hash == hash => {
                 return Ok(Err(format!(

@@ -6,6 +6,7 @@ use flower_api::{
     GroupId,
     admin::{self, Deployed, Done},
     partitions::{GroupAddresses, MAX_GROUPS, Partitioning, SetGroups, code},
+    staging::Deployments,
     wire::Problem,
 };
 use flower_engine::{
@@ -149,9 +150,9 @@ impl Service {
         else {
             return Ok(());
         };
-        let bundle = self.stored(partition::shared_bundle(&*view, &config))?;
+        let bundles = self.stored(partition::shared_bundles(&*view, &config))?;
         drop(view);
-        self.run_in(group, Command::Configure(config, bundle), deadline)
+        self.run_in(group, Command::Configure(config, bundles), deadline)
             .await
     }
 
@@ -175,6 +176,34 @@ impl Service {
             }
             self.env.sleep(POLL).await;
         }
+    }
+
+    /// Starts a rollout without waiting for it. Partitions that rejected the last one try again.
+    pub(crate) async fn restart_rollout(&self, deadline: Mono) -> Result<()> {
+        match self.config()? {
+            Some(_) => {
+                self.run_here(Arc::new(Command::RollOut { again: true }), deadline)
+                    .await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Adds the state of the named partitions. `outdated` is whether a rollout has yet to start.
+    pub(crate) async fn describe_rollout(
+        &self,
+        deployments: &mut Deployments,
+        outdated: bool,
+    ) -> Result<()> {
+        let progress = self.progress().await?;
+        let Partitioning {
+            partitions, failed, ..
+        } = progress.counts;
+        deployments.rollout = (outdated || !progress.is_settled()).then(|| progress.summary());
+        deployments.rejection = progress.failure.map(|(partition, why)| {
+            format!("{failed} of {partitions} named partitions rejected the bundle; `flower partition list` shows them. Partition '{partition}': {why}")
+        });
+        Ok(())
     }
 
     /// Whether any group has named partitions, or cannot say.
@@ -215,23 +244,23 @@ impl Progress {
         self.counts.deploying == 0 && self.waiting.is_empty()
     }
 
+    fn summary(&self) -> String {
+        let total = self.counts.partitions;
+        let done = format!("{} of {total} partitions", total - self.counts.deploying);
+        match self.waiting.is_empty() {
+            true => done,
+            false => format!("{done}, waiting for group {}", self.waiting.join(", ")),
+        }
+    }
+
     fn outcome(&self, deployed: &Deployed) -> Result<()> {
         let Partitioning {
-            partitions,
-            deploying,
-            failed,
-            ..
+            partitions, failed, ..
         } = self.counts;
         let hash = &deployed.hash;
         let mut problem = match &self.failure {
             _ if !self.is_settled() => {
-                let mut detail = format!(
-                    "deploying {hash:.12}: {} of {partitions} partitions",
-                    partitions - deploying
-                );
-                if !self.waiting.is_empty() {
-                    detail += &format!(", waiting for group {}", self.waiting.join(", "));
-                }
+                let mut detail = format!("deploying {hash:.12}: {}", self.summary());
                 detail += "; deploy the same bundle again to wait for it, or check `flower partition list`";
                 Problem::new(503, admin::code::BUILDING, "Build in progress", detail).retryable()
             }

@@ -6,6 +6,7 @@ use std::{sync::Arc, time::Duration};
 
 use flower_api::{
     admin::{self, ActiveDeployment, Deploy, Deployed},
+    manifest::Manifest,
     report::{BuildInfo, FailedBuildInfo},
     wire::{Problem, code},
 };
@@ -62,44 +63,13 @@ impl Service {
     /// `too-large`, `storage-full`, `bad-bundle`, `app-managed`, `stale-spec`, `stale-deployment`,
     /// `not-leader`, `timeout`; `building` when it is not active yet.
     pub async fn deploy(&self, call: Deploy, deadline: Mono) -> Result<Deployed, Box<Problem>> {
-        let limit = self.settings.bundle_bytes;
-        if call.source.len() as u64 > limit {
-            return Err(Box::new(
-                Problem::new(
-                    413,
-                    code::TOO_LARGE,
-                    "Too large",
-                    format!(
-                        "the bundle is {} bytes; the limit is {limit}",
-                        call.source.len()
-                    ),
-                )
-                .setting("FLOWER_LIMIT_BUNDLE"),
-            ));
-        }
-        if self.router.leads()
-            && let Some(full) = self.storage_full()
-        {
-            return Err(Box::new(full));
-        }
+        self.admit_bundle(&call.source)?;
         self.act_for(&call.fence, deadline).await?;
         let source: Arc<str> = call.source.into();
-        let inspected = source.clone();
-        // The operator and `flower dev` send the stored bundle again, which must keep working.
-        let stored = deploy::is_deployed(&*self.consensus.view(), &source)
-            .map_err(|e| unreadable(&self.env.tasks, &e))?;
-        let inspect = move |isolates: &mut Isolates, deadline: &_| match stored {
-            true => isolates.inspect_stored(&inspected, deadline),
-            false => isolates.inspect(&inspected, deadline),
-        };
-        let manifest = self
-            .workers
-            .load(deadline, inspect)
-            .await?
-            .map_err(|why| Box::new(bad_bundle(&why.problems.join("; "))))?;
+        let manifest = self.inspect_bundle(&source, deadline).await?;
         let work = Work::Deploy {
             source,
-            manifest: Arc::new(manifest),
+            manifest,
             managed_by: call.managed_by,
             seen: call.fence.deployment,
         };
@@ -125,6 +95,49 @@ impl Service {
             }
             other => Err(another_answer("a deployment", &other)),
         }
+    }
+
+    /// Rejects a bundle that is too large for the limit or the volume.
+    pub(super) fn admit_bundle(&self, source: &str) -> Result<(), Box<Problem>> {
+        let limit = self.settings.bundle_bytes;
+        if source.len() as u64 > limit {
+            return Err(Box::new(
+                Problem::new(
+                    413,
+                    code::TOO_LARGE,
+                    "Too large",
+                    format!("the bundle is {} bytes; the limit is {limit}", source.len()),
+                )
+                .setting("FLOWER_LIMIT_BUNDLE"),
+            ));
+        }
+        if self.router.leads()
+            && let Some(full) = self.storage_full()
+        {
+            return Err(Box::new(full));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn inspect_bundle(
+        &self,
+        source: &Arc<str>,
+        deadline: Mono,
+    ) -> Result<Arc<Manifest>, Box<Problem>> {
+        let inspected = source.clone();
+        // The operator and `flower dev` send the stored bundle again, which must keep working.
+        let stored = deploy::is_deployed(&*self.consensus.view(), source)
+            .map_err(|e| unreadable(&self.env.tasks, &e))?;
+        let inspect = move |isolates: &mut Isolates, deadline: &_| match stored {
+            true => isolates.inspect_stored(&inspected, deadline),
+            false => isolates.inspect(&inspected, deadline),
+        };
+        let manifest = self
+            .workers
+            .load(deadline, inspect)
+            .await?
+            .map_err(|why| Box::new(bad_bundle(&why.problems.join("; "))))?;
+        Ok(Arc::new(manifest))
     }
 
     /// Waits until the bundle is active.
@@ -177,6 +190,7 @@ pub(crate) fn builds(
         since: build.since,
         done: build.done,
         total: build.total,
+        stage: build.stage,
     });
     let failed = deploy::failed(view)?.map(|failed| FailedBuildInfo {
         hash: failed.hash,

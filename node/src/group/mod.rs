@@ -7,3 +7,4 @@ mod features;
 pub mod import;
 mod jobs;
 pub mod service;
+mod staging;

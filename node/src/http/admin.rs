@@ -77,7 +77,7 @@ pub(super) fn router(front: Front) -> Router {
 
 /// The routes that the group of a partition serves; that of `_` unless the path names another.
 fn routed(front: &Front) -> Router<Front> {
-    let mut router = Router::new()
+    let mut router = super::staging::routes()
         .route(path::DEPLOY, post(deploy))
         .route(GROUPS, post(partitions::set_groups));
     for (path, handler) in [
@@ -325,12 +325,16 @@ async fn bootstrap(State(front): State<Front>, request: Request) -> Response {
     .await
 }
 
-async fn deploy(State(front): State<Front>, request: Request) -> Response {
-    let bound = Bound {
+pub(super) fn bundle_bound(front: &Front) -> Bound {
+    Bound {
         what: "the deployment request",
         bytes: front.0.settings.bundle_bytes * ESCAPED + BODY.bytes,
         setting: "FLOWER_LIMIT_BUNDLE",
-    };
+    }
+}
+
+async fn deploy(State(front): State<Front>, request: Request) -> Response {
+    let bound = bundle_bound(&front);
     led(
         front,
         request,

@@ -28,6 +28,7 @@ mod problem;
 mod proxy;
 mod query;
 mod server;
+mod staging;
 mod unread;
 mod watch;
 

@@ -23,6 +23,7 @@ fn deployment() -> DeploymentInfo {
         managed_by: None,
         functions: Vec::new(),
         build: Some(BuildInfo {
+            stage: None,
             hash: "bb".into(),
             since: Revision(2),
             done: 3,

@@ -643,6 +643,7 @@ fn applications() {
             managed_by: None,
             functions: Vec::new(),
             build: Some(BuildInfo {
+                stage: None,
                 hash: hash.to_owned(),
                 since: Revision(2),
                 done: 1,

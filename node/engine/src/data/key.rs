@@ -77,6 +77,8 @@ pub mod meta {
     pub const OWNER: &[u8] = b"owner";
     /// JSON of the active deployment: hash, revision, managed by.
     pub const ACTIVE: &[u8] = b"active";
+    /// JSON of the hashes of the previous bundle and of the one that replaced it.
+    pub const PREVIOUS: &[u8] = b"previous";
     /// JSON of the build that is under way (`deploy::Build`).
     pub const BUILD: &[u8] = b"build";
     /// JSON of the last build, when it failed (`deploy::FailedBuild`).

@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use flower_api::{Revision, manifest::FieldType};
+use flower_api::{Revision, manifest::FieldType, staging::StageState};
 use serde::{Deserialize, Serialize};
 
 use super::{Deployment, record::damaged, walk::Stretch};
@@ -91,6 +91,9 @@ pub struct Build {
     pub done: u64,
     /// How many there are to walk, estimated when it began.
     pub total: u64,
+    /// Present if it waits for an explicit activation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stage: Option<StageState>,
     /// The new cells.
     pub(crate) generation: Generation,
     /// Kept up to date by the mutations of the application that runs.
@@ -125,6 +128,7 @@ impl Build {
             changes: Vec::new(),
             done: 0,
             total: 0,
+            stage: None,
             generation: deployment.generation,
             indexes: Vec::new(),
             fitting: Vec::new(),

@@ -1,6 +1,7 @@
 //! What a new bundle means for those who use the one that runs: for the data, and for clients.
 //! For people who look before they deploy; what a deployment may do is decided in `plan`.
 
+use flower_api::access::Allow;
 use flower_api::manifest::{Derived, FieldType, Function, Manifest, Materialize};
 use serde::Serialize;
 
@@ -120,6 +121,29 @@ fn of_function(name: &str, old: &Function, new: &Function, out: &mut Vec<Differe
     if old.kind != new.kind {
         breaks.push("changes between query and mutation".to_owned());
     }
+    let audience = |function: &Function| match function.allow {
+        _ if function.internal => (0, "the admin token"),
+        None => (1, "the client token"),
+        Some(Allow::Rule) => (2, "some users"),
+        Some(Allow::Users) => (3, "all users"),
+        Some(Allow::Anyone) => (4, "anyone"),
+    };
+    let (before, after) = (audience(old), audience(new));
+    if before != after {
+        let impact = if after < before {
+            Impact::BreaksClients
+        } else {
+            Impact::Safe
+        };
+        push(
+            out,
+            impact,
+            format!(
+                "function {name}: access changes from {} to {}",
+                before.1, after.1
+            ),
+        );
+    }
     if !fits(old.args.as_ref(), new.args.as_ref()) {
         breaks.push("rejects arguments that it accepted before".to_owned());
     }
@@ -135,7 +159,7 @@ fn of_function(name: &str, old: &Function, new: &Function, out: &mut Vec<Differe
             Some(_) => {}
         }
     }
-    if breaks.is_empty() {
+    if breaks.is_empty() && before == after {
         push(
             out,
             Impact::Safe,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use flower_api::{
     Revision,
+    staging::StageState,
     wire::{Problem, code},
 };
 
@@ -145,7 +146,11 @@ pub fn page(
             }
         }
     }
-    if !build.is_walked() || !followed {
+    let complete = build.is_walked() && followed;
+    if complete && build.stage.is_some() {
+        build.stage = Some(StageState::Ready);
+    }
+    if !complete || build.stage.is_some() {
         patch.put(Space::Meta, meta::BUILD, build.encode());
         return Ok(Some(Page {
             patch: patch.seal(),
@@ -183,7 +188,7 @@ fn finish(
         }
     }
     patch.delete(Space::Meta, meta::BUILD);
-    plan::replace(&mut patch, Some(running), &build.hash, &next.manifest);
+    plan::replace(view, &mut patch, Some(running), &build.hash, &next.manifest)?;
     let (hash, by) = (build.hash.clone(), build.managed_by.clone());
     plan::activate(&mut patch, hash, revision, by);
     Ok(Page {
@@ -203,7 +208,7 @@ fn failed(
     let mut patch = PatchBuilder::new();
     let active = stored::read_active(view)?;
     let active = active.map_or(String::new(), |(hash, ..)| hash);
-    plan::give_up(&mut patch, &build, &active);
+    plan::give_up(view, &mut patch, &build, &active)?;
     let failed = FailedBuild {
         hash: build.hash.clone(),
         since: build.since,

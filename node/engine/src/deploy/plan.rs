@@ -9,12 +9,14 @@ use std::{
 use flower_api::{
     Revision,
     manifest::{Manifest, Materialize},
+    staging::StageState,
 };
 
 use super::{
     DeployError, Deployment, PlannedDeployment,
     build::{self, Build, Fitting, NewIndex, Step},
     diff::{Change, diff},
+    history,
     record::{self as stored, Active},
     walk,
 };
@@ -37,6 +39,7 @@ pub(super) fn plan(
     manifest: Manifest,
     managed_by: Option<&str>,
     revision: Revision,
+    stage: Option<StageState>,
 ) -> Result<PlannedDeployment, DeployError> {
     let hash = stored::hash(source);
     let managed_by = managed_by.map(str::to_owned);
@@ -53,7 +56,7 @@ pub(super) fn plan(
     {
         // What runs is wanted: a build of something else is given up.
         if let Some(pending) = &pending {
-            give_up(&mut patch, pending, &hash);
+            give_up(view, &mut patch, pending, &hash)?;
         }
         if let Some((hash, since, manager)) = active
             && (manager != managed_by || pending.is_some())
@@ -68,8 +71,8 @@ pub(super) fn plan(
     if let Some(mut pending) = pending {
         if pending.hash == hash && pending.failed.is_none() {
             let changes = pending.changes.clone();
-            if pending.managed_by != managed_by {
-                pending.managed_by = managed_by;
+            if pending.managed_by != managed_by || pending.stage.is_some() != stage.is_some() {
+                (pending.managed_by, pending.stage) = (managed_by, stage);
                 patch.put(Space::Meta, meta::BUILD, pending.encode());
             }
             return Ok(PlannedDeployment {
@@ -77,13 +80,14 @@ pub(super) fn plan(
                 ..done(patch, hash, changes, true)
             });
         }
-        give_up(&mut patch, &pending, &hash);
+        give_up(view, &mut patch, &pending, &hash)?;
     }
     patch.delete(Space::Meta, meta::BUILD_FAILED);
     let mut planner = Planner::new(view, before.clone(), manifest, revision);
     planner.run()?;
-    let steps = planner.steps()?;
-    if !steps.is_empty() && before.as_ref().is_some_and(|old| old.hash == hash) {
+    let steps = planner.steps(stage.is_some())?;
+    let immediate = steps.is_empty() && stage.is_none();
+    if !immediate && before.as_ref().is_some_and(|old| old.hash == hash) {
         let why = "this version of Flower reads different declarations from the active bundle; edit \
              the bundle, for example by adding a comment, and deploy it again";
         return Err(DeployError::Refused(vec![why.into()]));
@@ -91,13 +95,13 @@ pub(super) fn plan(
     let (manifest, names) = (&planner.manifest, &planner.names);
     let bundle = stored::encode_bundle(revision, source, manifest, names, planner.generation);
     patch.put(Space::Deploy, hash.clone().into_bytes(), bundle);
-    if steps.is_empty() {
-        replace(&mut patch, before.as_deref(), &hash, manifest);
+    if immediate {
+        replace(view, &mut patch, before.as_deref(), &hash, manifest)?;
         activate(&mut patch, hash.clone(), revision, managed_by);
         return Ok(done(patch, hash, planner.changes, true));
     }
     let changes = planner.changes.clone();
-    let build = planner.build(hash.clone(), managed_by, steps)?;
+    let build = planner.build(hash.clone(), managed_by, stage, steps)?;
     patch.put(Space::Meta, meta::BUILD, build.encode());
     Ok(PlannedDeployment {
         building: true,
@@ -135,31 +139,39 @@ pub(super) fn activate(
     patch.put(Space::Meta, meta::ACTIVE, stored::encode_active(&active));
 }
 
-/// Removes the bundle that ran; what it kept is left to the sweep.
+/// Retires the active bundle. The sweep removes its indexes and cells.
 pub(super) fn replace(
+    view: &dyn View,
     patch: &mut PatchBuilder,
     before: Option<&Deployment>,
     hash: &str,
     after: &Manifest,
-) {
-    let Some(before) = before else { return };
+) -> Result<(), ViewError> {
+    let Some(before) = before else { return Ok(()) };
     schema::retire(patch, &before.manifest, after);
     if before.hash != hash {
-        patch.delete(Space::Deploy, before.hash.clone().into_bytes());
+        history::retire(view, patch, &before.hash, hash)?;
     }
     if !before.manifest.derived.is_empty() {
         patch.put(Space::Meta, meta::SWEEP, &b""[..]);
     }
+    Ok(())
 }
 
-/// Ends a build without its success; what it made is left to the sweep. `but` is the hash of
-/// a bundle that stays.
-pub(super) fn give_up(patch: &mut PatchBuilder, build: &Build, but: &str) {
+/// Cancels a backfill and leaves its output to the sweep. Its bundle is deleted, unless it is the
+/// previous one or has the hash `keep`.
+pub(super) fn give_up(
+    view: &dyn View,
+    patch: &mut PatchBuilder,
+    build: &Build,
+    keep: &str,
+) -> Result<(), ViewError> {
     patch.delete(Space::Meta, meta::BUILD);
-    if build.hash != but {
+    if build.hash != keep && history::previous(view)?.as_ref() != Some(&build.hash) {
         patch.delete(Space::Deploy, build.hash.clone().into_bytes());
     }
     patch.put(Space::Meta, meta::SWEEP, &b""[..]);
+    Ok(())
 }
 
 struct Planner<'a> {
@@ -343,10 +355,10 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// What a build must walk; nothing when none is needed.
-    fn steps(&mut self) -> Result<Vec<Step>, ViewError> {
+    /// The steps of the backfill; none if the bundle can become active at once.
+    fn steps(&mut self, staged: bool) -> Result<Vec<Step>, ViewError> {
         let mut steps = Vec::new();
-        let mut needed = false;
+        let mut needed = staged;
         let indexed = self.indexes.iter().map(|index| index.table.clone());
         let tables: BTreeSet<String> = indexed.chain(self.unseen.iter().cloned()).collect();
         for table in tables {
@@ -384,6 +396,7 @@ impl<'a> Planner<'a> {
         mut self,
         hash: String,
         managed_by: Option<String>,
+        stage: Option<StageState>,
         steps: Vec<Step>,
     ) -> Result<Build, ViewError> {
         let fitting = self.fitting.iter();
@@ -402,6 +415,7 @@ impl<'a> Planner<'a> {
             changes: self.changes,
             done: 0,
             total,
+            stage,
             generation: self.generation,
             indexes: self.indexes,
             fitting: self.fitting,

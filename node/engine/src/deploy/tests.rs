@@ -146,15 +146,19 @@ fn the_first_deployment_and_the_same_again() {
 }
 
 #[test]
-fn old_bundles_are_removed_and_can_come_back() {
+fn only_the_active_and_the_previous_bundle_are_kept() {
     let mut site = Site::new(PLAIN);
-    site.deploy(INDEXED).unwrap();
-    site.deploy(PLAIN).unwrap();
+    for source in [INDEXED, PLAIN, &format!("{PLAIN};"), INDEXED] {
+        let before = site.current().hash.clone();
+        site.deploy(source).unwrap();
+        assert!(load(&site.view, &before).unwrap().is_some());
+        assert_eq!(previous(&site.view).unwrap(), Some(before));
+    }
     let bundles = site
         .view
         .entries()
         .filter(|(space, ..)| *space == Space::Deploy);
-    assert_eq!(bundles.count(), 1);
+    assert_eq!(bundles.count(), 2);
     assert!(load(&site.view, "other").unwrap().is_none());
 }
 

@@ -31,11 +31,18 @@ pub struct Config {
     pub groups: Vec<GroupAddresses>,
     /// Hash of the bundle that every partition should run.
     pub bundle: Option<String>,
+    /// Hash of the bundle that every partition should stage.
+    pub staged: Option<String>,
     /// The version at which its latest rollout began.
     pub rollout: u64,
 }
 
 impl Config {
+    /// The hashes of the active and the staged bundle.
+    pub(super) fn hashes(&self) -> impl Iterator<Item = &[u8]> {
+        self.bundle.iter().chain(&self.staged).map(String::as_bytes)
+    }
+
     /// Parses the value of [`CONFIG`].
     ///
     /// # Errors
@@ -118,6 +125,8 @@ pub enum List<'a> {
     Outdated,
     /// Has a backfill in progress.
     Backfilling,
+    /// Has a staged deployment that is ready.
+    Staged,
     /// Rejected the cluster's bundle.
     Failed,
     /// May have obsolete index entries or cells.
@@ -139,6 +148,7 @@ impl List<'_> {
             Self::Reservations => (b"#r", b""),
             Self::Outdated => (b"#o", b""),
             Self::Backfilling => (b"#b", b""),
+            Self::Staged => (b"#g", b""),
             Self::Failed => (b"#f", b""),
             Self::Unswept => (b"#s", b""),
             Self::Unpurged => (b"#p", b""),

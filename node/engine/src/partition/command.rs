@@ -26,8 +26,8 @@ pub enum Command {
     },
     /// Group 0: reserve a name, unless it is reserved at this epoch or a later one.
     Reserve(Partition, Reservation),
-    /// Other groups: adopt group 0's settings, with the record of their bundle.
-    Configure(Config, Option<Bytes>),
+    /// Other groups: adopt group 0's settings, with the records of their bundles.
+    Configure(Config, Vec<Bytes>),
     /// Deploy to, purge or sweep up to this many partitions.
     Maintain(usize),
     /// Change a partition. The number is the epoch that the change applies to.
@@ -133,7 +133,7 @@ pub fn execute(
         Command::SetGroups(cluster, groups) => step.set_groups(cluster, groups)?,
         Command::RollOut { again } => step.roll_out(step.config()?, *again)?,
         Command::Reserve(partition, reservation) => step.reserve(partition, reservation)?,
-        Command::Configure(config, bundle) => step.configure(config, bundle.clone())?,
+        Command::Configure(config, bundles) => step.configure(config, bundles)?,
         Command::Maintain(limit) => step.maintain(*limit)?,
         Command::Change(partition, epoch, change) => step.change(partition, *epoch, change)?,
     }

@@ -9,7 +9,9 @@ use bytes::Bytes;
 
 use super::{Partition, catalog::List};
 use crate::{
-    Patch, PatchBuilder, ReadSet, Space, View, ViewError, Write, data::key::meta, deploy::layout,
+    Patch, PatchBuilder, ReadSet, Space, View, ViewError, Write,
+    data::key::meta,
+    deploy::{Build, layout},
 };
 
 /// The range of the engine's keys in the data spaces.
@@ -121,7 +123,7 @@ impl Partition {
         let mut extra = PatchBuilder::new();
         let mut writes = Vec::with_capacity(patch.writes().len());
         for Write { space, key, value } in patch.writes() {
-            self.update_lists(&mut extra, *space, key, value.is_some());
+            self.update_lists(&mut extra, *space, key, value.as_deref());
             let value = match (space, value) {
                 (Space::Deploy, Some(bundle)) => {
                     Some(layout::share(group, key, bundle, &mut extra)?)
@@ -145,11 +147,18 @@ impl Partition {
         patch: &mut PatchBuilder,
         space: Space,
         key: &[u8],
-        exists: bool,
+        value: Option<&[u8]>,
     ) {
+        let exists = value.is_some();
         match (space, key) {
             (Space::Deploy, hash) => List::Users(hash).set(patch, self, exists),
-            (Space::Meta, meta::BUILD) => List::Backfilling.set(patch, self, exists),
+            (Space::Meta, meta::BUILD) => {
+                let ready = value.is_some_and(|json| {
+                    serde_json::from_slice::<Build>(json).is_ok_and(|build| build.is_ready())
+                });
+                List::Backfilling.set(patch, self, exists && !ready);
+                List::Staged.set(patch, self, ready);
+            }
             (Space::Meta, meta::BUILD_FAILED) => List::Failed.set(patch, self, exists),
             (Space::Meta, meta::ACTIVE | meta::SWEEP) if exists => {
                 List::Unswept.set(patch, self, true)

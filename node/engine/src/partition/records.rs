@@ -133,7 +133,7 @@ impl Step<'_> {
 
     fn write(&mut self, partition: &Partition, write: Write) -> Result<(), ViewError> {
         let Write { space, key, value } = write;
-        partition.update_lists(&mut self.patch, space, &key, value.is_some());
+        partition.update_lists(&mut self.patch, space, &key, value.as_deref());
         let key = partition.prefixed(space, &key);
         if space == Space::Receipts {
             // A leftover expiry entry would later delete a newer receipt with the same key.

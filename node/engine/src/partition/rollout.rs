@@ -21,23 +21,37 @@ const STEP_BUNDLE_BYTES: usize = 1 << 20;
 /// Keys that one step sweeps.
 const STEP_KEYS: usize = 2_048;
 
-/// Whether `_` runs a bundle that has not been rolled out yet.
+/// Whether `_` runs or stages a bundle that has not been rolled out yet.
 ///
 /// # Errors
 /// If the state cannot be read.
 pub fn is_outdated(view: &dyn View, config: &Config) -> Result<bool, ViewError> {
-    Ok(deploy::active(view)?.is_some_and(|(hash, ..)| Some(hash) != config.bundle))
+    let staged = staged(view, config)?;
+    Ok(deploy::active(view)?
+        .is_some_and(|(hash, ..)| Some(hash) != config.bundle || staged != config.staged))
 }
 
-/// The record of the cluster's bundle, for [`Command::Configure`](super::Command::Configure).
+/// The bundle that partitions should stage. They keep it while `_` is activating it.
+fn staged(view: &dyn View, config: &Config) -> Result<Option<String>, ViewError> {
+    Ok(deploy::pending(view)?
+        .filter(|build| build.stage.is_some() || config.staged.as_ref() == Some(&build.hash))
+        .map(|build| build.hash))
+}
+
+/// The records of the cluster's bundles, for [`Command::Configure`](super::Command::Configure).
 ///
 /// # Errors
 /// If the state cannot be read.
-pub fn shared_bundle(view: &dyn View, config: &Config) -> Result<Option<Bytes>, ViewError> {
-    match &config.bundle {
-        Some(hash) => view.get(Space::Deploy, &layout::shared_key(hash.as_bytes())),
-        None => Ok(None),
-    }
+pub fn shared_bundles(view: &dyn View, config: &Config) -> Result<Vec<Bytes>, ViewError> {
+    config
+        .hashes()
+        .map(|hash| bundle(view, &layout::shared_key(hash)))
+        .collect()
+}
+
+fn bundle(view: &dyn View, key: &[u8]) -> Result<Bytes, ViewError> {
+    view.get(Space::Deploy, key)?
+        .ok_or_else(|| ViewError("a deployed bundle is missing from storage".into()))
 }
 
 impl Step<'_> {
@@ -65,35 +79,39 @@ impl Step<'_> {
     pub fn roll_out(&mut self, mut config: Config, again: bool) -> Result<(), ViewError> {
         // The clock keeps versions increasing after a recovery that lost entries.
         let version = (config.version + 1).max(self.drawn.now_ms);
-        let mut bundle = None;
+        let mut bundles = Vec::new();
         if let Some((hash, ..)) = deploy::active(self.view)?
-            && (again || config.bundle.as_ref() != Some(&hash))
+            && (again || is_outdated(self.view, &config)?)
         {
-            bundle = self.view.get(Space::Deploy, hash.as_bytes())?;
+            config.staged = staged(self.view, &config)?;
             (config.bundle, config.rollout) = (Some(hash), version);
+            bundles = config
+                .hashes()
+                .map(|hash| bundle(self.view, hash))
+                .collect::<Result<_, _>>()?;
         }
         if catalog::config(self.view)?.as_ref() == Some(&config) {
             return Ok(());
         }
-        self.store_config(&Config { version, ..config }, bundle)
+        self.store_config(&Config { version, ..config }, &bundles)
     }
 
-    pub fn configure(&mut self, config: &Config, bundle: Option<Bytes>) -> Result<(), ViewError> {
+    pub fn configure(&mut self, config: &Config, bundles: &[Bytes]) -> Result<(), ViewError> {
         let old = self.config()?;
         match old.cluster != config.cluster || old.version < config.version {
-            true => self.store_config(config, bundle),
+            true => self.store_config(config, bundles),
             false => Ok(()),
         }
     }
 
-    fn store_config(&mut self, config: &Config, bundle: Option<Bytes>) -> Result<(), ViewError> {
+    fn store_config(&mut self, config: &Config, bundles: &[Bytes]) -> Result<(), ViewError> {
         self.patch
             .put(Space::Meta, catalog::CONFIG, catalog::encode(config));
-        if let Some((hash, bundle)) = config.bundle.as_ref().zip(bundle)
-            && config.rollout != self.config()?.rollout
-        {
-            layout::share(self.view, hash.as_bytes(), &bundle, &mut self.patch)?;
-            self.drop_unused_bundles(hash.as_bytes())?;
+        if !bundles.is_empty() && config.rollout != self.config()?.rollout {
+            for (hash, bundle) in config.hashes().zip(bundles) {
+                layout::share(self.view, hash, bundle, &mut self.patch)?;
+            }
+            self.drop_unused_bundles(config)?;
             for (partition, tenancy) in
                 List::Tenancies.page::<Tenancy>(self.view, "", usize::MAX)?
             {
@@ -105,7 +123,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn drop_unused_bundles(&mut self, keep: &[u8]) -> Result<(), ViewError> {
+    fn drop_unused_bundles(&mut self, config: &Config) -> Result<(), ViewError> {
         let (mut hashes, from) = (Vec::new(), Bound::Included(layout::SHARED));
         self.view.scan(
             Space::Deploy,
@@ -118,7 +136,9 @@ impl Step<'_> {
             },
         )?;
         for hash in hashes {
-            if hash != keep && List::Users(&hash).first(self.view, 1)?.is_empty() {
+            if config.hashes().all(|keep| hash != keep)
+                && List::Users(&hash).first(self.view, 1)?.is_empty()
+            {
                 self.patch.delete(Space::Deploy, layout::shared_key(&hash));
             }
         }
@@ -133,7 +153,7 @@ impl Step<'_> {
 
     pub fn deploy_first(&mut self, partition: &Partition) -> Result<(), ViewError> {
         if let Some(target) = self.target()? {
-            self.deploy(partition, &target)?;
+            self.deploy(partition, &target, None)?;
             List::Unswept.set(&mut self.patch, partition, false);
         }
         Ok(())
@@ -154,16 +174,26 @@ impl Step<'_> {
             let unswept = List::Unswept.first(self.view, limit)?;
             return self.sweep(&unswept);
         }
+        let staged = self
+            .config()?
+            .staged
+            .map(|hash| layout::load_shared(self.view, &hash))
+            .transpose()?;
         for partition in outdated.iter().take(limit) {
             List::Outdated.set(&mut self.patch, partition, false);
             if let (Some(target), None) = (&target, partition.refusal(self.view)?) {
-                self.deploy(partition, target)?;
+                self.deploy(partition, target, staged.as_ref())?;
             }
         }
         Ok(())
     }
 
-    fn deploy(&mut self, partition: &Partition, target: &Deployment) -> Result<(), ViewError> {
+    fn deploy(
+        &mut self,
+        partition: &Partition,
+        target: &Deployment,
+        staged: Option<&Deployment>,
+    ) -> Result<(), ViewError> {
         let (view, revision) = (partition.within(self.view), self.drawn.revision);
         // The end of an import marks the partition as outdated again.
         if view.get(Space::Meta, meta::IMPORTING)?.is_some() {
@@ -171,13 +201,25 @@ impl Step<'_> {
         }
         let mut patch = PatchBuilder::new();
         patch.delete(Space::Meta, meta::BUILD_FAILED);
-        match deploy::plan_deployment(
-            &view,
-            &target.source,
-            target.manifest.clone(),
-            None,
-            revision,
-        ) {
+        // A partition that is behind must catch up first, and backfills at activation instead.
+        let current = deploy::active(&view)?.is_some_and(|(hash, ..)| hash == target.hash);
+        let (target, planned) = match staged.filter(|_| current) {
+            Some(staged) => (
+                staged,
+                deploy::plan_staging(&view, &staged.source, staged.manifest.clone(), revision),
+            ),
+            None => (
+                target,
+                deploy::plan_deployment(
+                    &view,
+                    &target.source,
+                    target.manifest.clone(),
+                    None,
+                    revision,
+                ),
+            ),
+        };
+        match planned {
             Ok(planned) => patch.add(PatchBuilder::from(&planned.patch)),
             Err(DeployError::Storage(error)) => return Err(error),
             Err(DeployError::Refused(why)) => {

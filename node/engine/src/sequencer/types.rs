@@ -151,6 +151,8 @@ pub enum Work {
         /// The last deployment that the caller saw, if it takes the place of no later one.
         seen: Option<Revision>,
     },
+    /// Backfill an inspected bundle without activating it.
+    Stage(Arc<str>, Arc<Manifest>),
     /// Make the next page of the build that is under way.
     Build {
         /// Rows that it takes at most.
@@ -206,7 +208,9 @@ impl Work {
     pub fn kind(&self) -> EntryKind {
         match self {
             Self::Mutate(_) | Self::Fire(_) | Self::Jobs(_) => EntryKind::Mutations,
-            Self::Deploy { .. } | Self::Build { .. } | Self::Partitions(_) => EntryKind::Deploy,
+            Self::Deploy { .. } | Self::Stage(..) | Self::Build { .. } | Self::Partitions(_) => {
+                EntryKind::Deploy
+            }
             Self::In(_, inner) => inner.kind(),
             Self::Mark(_) => EntryKind::Mark,
             Self::Import(_) => EntryKind::Import,
@@ -222,6 +226,7 @@ impl Work {
                 manifest: Some(manifest),
                 ..
             }) => manifest.feature_level(),
+            Self::Stage(..) => FeatureLevel::APPLICATIONS,
             Self::Partitions(_) => FeatureLevel::PARTITIONS,
             _ => FeatureLevel::BASE,
         }

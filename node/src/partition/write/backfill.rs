@@ -46,6 +46,8 @@ const HOPELESS: u32 = 3;
 
 /// Backfills considered at a time. Those of partitions that are being moved are skipped.
 const CANDIDATES: usize = 128;
+/// Batches per round for a staged deployment. Under constant writes, its backlog is never empty.
+const REFRESH_BATCHES: usize = 16;
 
 /// Drives builds. Cheap to clone.
 #[derive(Clone)]
@@ -64,6 +66,7 @@ impl Builder {
             work: work.clone(),
             partition: Partition::ROOT,
             pace: Pace::of(Revision::default()),
+            staged_after: String::new(),
         };
         env.tasks.spawn("builder", task.run());
         Self { work }
@@ -83,6 +86,8 @@ struct Task {
     /// The partition that `pace` applies to.
     partition: Partition,
     pace: Pace,
+    /// The last partition whose staged deployment was checked.
+    staged_after: String,
 }
 
 impl Task {
@@ -107,9 +112,53 @@ impl Task {
                     return Ok(());
                 },
                 () = self.work.notified() => {}
-                () = env.sleep(LOOK_EVERY), if leads => {}
+                () = env.sleep(LOOK_EVERY), if leads => tokio::select! {
+                    biased;
+                    () = env.tasks.stopping() => return Ok(()),
+                    result = self.refresh_staged() => result.map_err(|error| Fatal::new(error.to_string()))?,
+                },
             }
         }
+    }
+
+    /// Applies recent writes to the derived values of staged deployments, so that activating them
+    /// is quick. Each call covers `_` and the next named partitions.
+    async fn refresh_staged(&mut self) -> Result<(), ViewError> {
+        let named =
+            List::Staged.page::<()>(&*self.consensus.view(), &self.staged_after, CANDIDATES)?;
+        self.staged_after = named
+            .get(CANDIDATES - 1)
+            .map(|(last, ())| last.name().into())
+            .unwrap_or_default();
+        for (partition, ()) in std::iter::once((Partition::ROOT, ())).chain(named) {
+            for _ in 0..REFRESH_BATCHES {
+                let Some(stand) = self.backlog(&partition)? else {
+                    break;
+                };
+                self.page(stand).await;
+            }
+        }
+        Ok(())
+    }
+
+    fn backlog(&self, partition: &Partition) -> Result<Option<Stand>, ViewError> {
+        let group = &*self.consensus.view();
+        let view = partition.within(group);
+        Ok(match deploy::pending(&view)? {
+            Some(build)
+                if build.is_ready()
+                    && self.router.leads()
+                    && partition.refusal(group)?.is_none()
+                    && build.has_backlog(&view)? =>
+            {
+                Some(Stand {
+                    partition: partition.clone(),
+                    since: build.since,
+                    done: build.done,
+                })
+            }
+            _ => None,
+        })
     }
 
     /// The next backfill to work on: that of `_`, then those of the named partitions in order.
@@ -120,6 +169,7 @@ impl Task {
             for partition in std::iter::once(Partition::ROOT).chain(named) {
                 if partition.refusal(view)?.is_none()
                     && let Some(build) = deploy::pending(&partition.within(view))?
+                    && !build.is_ready()
                 {
                     return Ok(Some(Stand {
                         partition,

@@ -85,6 +85,15 @@ fn evaluate(
                 }
             }
         }
+        Work::Stage(source, manifest) => match not_to_deploy(&*view, None, None)? {
+            Some(problem) => Ok(refuse(problem)),
+            None => build::deployed(deploy::plan_staging(
+                &*view,
+                source,
+                (**manifest).clone(),
+                drawn.revision,
+            )),
+        },
         Work::Build { rows, hopeless } => {
             let pages = Pages::new(isolates, drawn, deadline);
             build::page(pages, view.clone(), *rows, hopeless.clone())

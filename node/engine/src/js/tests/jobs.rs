@@ -307,7 +307,7 @@ fn a_deployment_cannot_orphan_jobs() {
     assert!(
         w.view
             .entries()
-            .all(|(space, key, _)| space == Space::Deploy || key == "active")
+            .all(|(space, key, _)| space == Space::Deploy || key == "active" || key == "previous")
     );
 }
 

@@ -1,0 +1,93 @@
+//! Stages bundles and activates stored ones. Requests return once the change has started.
+
+use std::sync::Arc;
+
+use flower_api::{
+    admin::{Deployed, code},
+    staging::{Activate, Deployments, Stage},
+    wire::{Problem, ReadClass},
+};
+use flower_engine::{
+    deploy,
+    partition::{self, catalog},
+    sequencer::{Reply, Work},
+};
+
+use super::{deploy::builds, service::Service};
+use crate::{env::Mono, partition::write::route::another_answer};
+
+type Result<T> = std::result::Result<T, Box<Problem>>;
+
+impl Service {
+    pub(crate) async fn deployments(&self, deadline: Mono) -> Result<Deployments> {
+        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
+        let (pending, failed) = self.stored(builds(&*view))?;
+        let mut deployments = Deployments {
+            revision: self.stored(deploy::newest(&*view))?,
+            active: self.stored(deploy::active(&*view))?.map(|(hash, ..)| hash),
+            previous: self.stored(deploy::previous(&*view))?,
+            pending,
+            failed,
+            rollout: None,
+            rejection: None,
+        };
+        if let Some(config) = self.stored(catalog::config(&*view))? {
+            let outdated = self.stored(partition::is_outdated(&*view, &config))?;
+            drop(view);
+            self.describe_rollout(&mut deployments, outdated).await?;
+        }
+        Ok(deployments)
+    }
+
+    pub(crate) async fn stage(&self, call: Stage, deadline: Mono) -> Result<Deployed> {
+        self.admit_bundle(&call.source)?;
+        let source = call.source.into();
+        let manifest = self.inspect_bundle(&source, deadline).await?;
+        self.start_deployment(Work::Stage(source, manifest), deadline)
+            .await
+    }
+
+    pub(crate) async fn activate(&self, call: Activate, deadline: Mono) -> Result<Deployed> {
+        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
+        // Other keys in the same space belong to named partitions.
+        let stored = match call.hash.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            true => self.stored(deploy::load(&*view, &call.hash))?,
+            false => None,
+        };
+        drop(view);
+        let stored = stored.ok_or_else(|| {
+            let detail = format!(
+                "bundle {:.64} is not stored; deploy it from its source",
+                call.hash
+            );
+            Problem::new(409, code::STALE_DEPLOYMENT, "Unknown bundle", detail)
+        })?;
+        let work = Work::Deploy {
+            source: stored.source.clone(),
+            manifest: Arc::new(stored.manifest.clone()),
+            managed_by: None,
+            seen: call.revision,
+        };
+        self.start_deployment(work, deadline).await
+    }
+
+    async fn start_deployment(&self, work: Work, deadline: Mono) -> Result<Deployed> {
+        match self.lead_gated(work, deadline).await? {
+            Reply::Deployed {
+                hash,
+                changed,
+                changes,
+                ..
+            } => {
+                self.builder.wake();
+                self.restart_rollout(deadline).await?;
+                Ok(Deployed {
+                    hash,
+                    changed,
+                    changes,
+                })
+            }
+            other => Err(another_answer("a deployment", &other)),
+        }
+    }
+}
