@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub mod backup;
 pub mod capacity;
+pub mod end_users;
 pub mod generate;
 pub mod pod;
 pub mod security;
@@ -178,6 +179,10 @@ pub struct FlowerClusterSpec {
     /// Encrypts the client, admin and peer ports. Disabled when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<security::Tls>,
+
+    /// Lets end users call the functions that allow them. Changing it restarts the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub end_users: Option<end_users::EndUsers>,
 
     /// Creates a NetworkPolicy that restricts connections to the pods. Disabled when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -102,6 +102,8 @@ pub struct ValidatedCluster {
     pub tls: Option<tls::Tls>,
     /// Whether pods mount the TLS files. It lags behind `tls` while TLS is switched on or off.
     pub mount_tls: bool,
+    /// End-user access.
+    pub end_users: Option<crd::end_users::EndUsers>,
     /// Who may connect, if that is restricted.
     pub network_policy: Option<NetworkPolicy>,
     /// The operator's namespace, which the NetworkPolicy admits.
@@ -235,6 +237,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         hibernated: spec.hibernated,
         tls: tls::settings(object, &name)?,
         mount_tls: spec.tls.is_some(),
+        end_users: spec.end_users.clone(),
         network_policy: spec.network_policy.clone(),
         operator_namespace: String::new(),
         backup: spec.backup.as_ref().map(backup::backup).transpose()?,

@@ -1,4 +1,4 @@
-//! The volumes and variables that TLS, backups and restores add to the pod template. Pure.
+//! The volumes and variables that optional features add to the pod template. Pure.
 
 use flower_api::tls::file;
 use k8s_openapi::api::core::v1::PodSpec;
@@ -12,6 +12,7 @@ pub(crate) const TLS_VARIABLE: &str = "FLOWER_TLS_DIR";
 /// Set in exactly those pods that take backups.
 pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_BACKUP_URL";
 const TLS_DIR: &str = "/etc/flower/tls";
+const JWT_DIR: &str = "/etc/flower/jwt";
 
 /// Whether the database container sets a variable.
 pub(crate) fn sets(pod: &PodSpec, variable: &str) -> bool {
@@ -42,11 +43,58 @@ pub(super) fn variables(cluster: &ValidatedCluster) -> impl Iterator<Item = Valu
             ("FLOWER_BACKUP_INTERVAL_MS", ms(backup.interval_seconds)),
         ]);
     }
+    all.extend(end_user_variables(cluster));
     all.into_iter()
         .filter_map(|(name, value)| Some(json!({ "name": name, "value": value? })))
 }
 
+fn end_user_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<String>)> {
+    let Some(users) = cluster.end_users.clone() else {
+        return Vec::new();
+    };
+    let mut all = vec![
+        ("FLOWER_ANONYMOUS", Some(users.anonymous.to_string())),
+        (
+            "FLOWER_CORS_ORIGINS",
+            (!users.origins.is_empty()).then(|| users.origins.join(",")),
+        ),
+        (
+            "FLOWER_LIMIT_CALLER_RATE",
+            users.requests_per_second.map(|rate| rate.to_string()),
+        ),
+        ("FLOWER_CLIENT_ADDRESS_HEADER", users.client_address_header),
+    ];
+    if let Some(jwt) = users.jwt {
+        all.extend([
+            ("FLOWER_JWT_ISSUER", Some(jwt.issuer)),
+            ("FLOWER_JWT_AUDIENCE", Some(jwt.audience)),
+            ("FLOWER_JWT_JWKS_URL", jwt.jwks_url),
+            (
+                "FLOWER_JWT_KEYS_FILE",
+                jwt.keys_secret_name.map(|_| format!("{JWT_DIR}/keys")),
+            ),
+            ("FLOWER_JWT_PARTITION_CLAIM", jwt.partition_claim),
+        ]);
+    }
+    // `spec.pod.env` takes precedence, and server-side apply rejects duplicate names.
+    all.retain(|(name, _)| cluster.pod.env.iter().all(|own| own.name != *name));
+    all
+}
+
 pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
+    if let Some(secret) = cluster
+        .end_users
+        .as_ref()
+        .and_then(|users| users.jwt.as_ref()?.keys_secret_name.as_ref())
+    {
+        // Missing keys must not keep the database from starting.
+        let secret = json!({ "secretName": secret, "optional": true });
+        push(
+            &mut pod["volumes"],
+            json!({ "name": "jwt", "secret": secret }),
+        );
+        mount(pod, "jwt", JWT_DIR, true);
+    }
     if cluster.mount_tls {
         // The Secret also holds the CA's key, which pods must not see.
         let items = [file::CERTIFICATE, file::KEY, file::CA, file::MODE]
