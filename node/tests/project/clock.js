@@ -18,6 +18,7 @@ export const fail = mutation({}, (tx) => broken.set(tx, {}, { key: "k" }));
 export const failure = query({}, (db) => broken.get(db, "k"));
 export const runs = query({}, (db, { name }) => db.runs.all().filter((run) => run.name === name).map(({ at }) => at));
 export const now = query({}, (db) => db.now);
+export const me = query({ allow: "users" }, ({ caller }) => [caller.id, caller.claims.role]);
 export const secret = mutation({}, () => crypto.randomUUID());
 // The unfinished promise makes the worker replace its isolate.
 export const recycle = mutation({}, () => void Promise.resolve().then(() => {}));

@@ -38,6 +38,17 @@ test("advance runs each timer and cron occurrence at its due time, in every part
   await assert.rejects(app.advance(1), /the node has exited/);
 });
 
+test("as gives clients for end users, which outlive their first token", async (t) => {
+  const app = await start(ENTRY);
+  t.after(app.stop);
+  const alice = app.as({ sub: "alice", role: "editor" });
+  assert.deepEqual(await alice.query("me"), ["alice", "editor"]);
+  assert.deepEqual(await app.as({ sub: "bob" }).query("me"), ["bob", null]);
+  await assert.rejects(alice.mutate("arm"), { code: "forbidden" });
+  await app.advance(48 * HOUR);
+  assert.deepEqual(await alice.query("me"), ["alice", "editor"]);
+});
+
 test("crypto does not repeat across isolates or nodes", async (t) => {
   const secrets = new Set();
   for (const app of await Promise.all([start(ENTRY), start(ENTRY)])) {

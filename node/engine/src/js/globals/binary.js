@@ -1,8 +1,10 @@
 // Charges for the typed array operations that QuickJS does not interrupt. The heap limit bounds
 // each of them. Methods that take a callback need no wrapper, because every call is counted.
 
-/** @import { Method, Tools, Unchecked } from "./tools" */
-(/** @type {Tools} */ { charge, cost, hide, replace, heritable, arrayLikes }) => {
+(/** @type {import("./tools").Tools} */ { charge, cost, hide, replace, heritable, arrayLikes }) => {
+  /** @typedef {import("./tools").Method} Method */
+  /** @typedef {import("./tools").Unchecked} Unchecked */
+
   const { apply, construct, getPrototypeOf, getOwnPropertyDescriptor } = Reflect;
   const { isView } = ArrayBuffer;
   const { isArray } = Array;
@@ -21,12 +23,18 @@
   /** @type {(n: unknown) => number} */
   const count = (n) => (typeof n === "number" && n > 0 ? min(n, 2 ** 32) : 0);
 
+  /** @type {(at: unknown, all: number, otherwise: number) => number} */
+  const position = (at, all, otherwise) =>
+    typeof at === "number" ? min(all, count(at <= -1 ? all + at : at)) : otherwise;
+
   /**
    * An upper bound of the number of elements between two positions.
    * @type {(array: unknown, from: unknown, to: unknown) => number}
    */
-  const span = (array, from, to) =>
-    max(0, min(length(array), typeof to === "number" && to >= 0 ? to : Infinity) - count(from));
+  const span = (array, from, to) => {
+    const all = length(array);
+    return max(0, position(to, all, all) - position(from, all, 0));
+  };
 
   /** @type {(owner: object, names: string[], price: Method) => void} */
   const chargeBefore = (owner, names, price) => {

@@ -1,7 +1,8 @@
 // structuredClone. It is ordinary JavaScript, so the gas, heap and stack limits apply.
 
-/** @import { Tools, Unchecked } from "./tools" */
-(/** @type {Tools} */ { hide }) => {
+(/** @type {import("./tools").Tools} */ { hide }) => {
+  /** @typedef {import("./tools").Unchecked} Unchecked */
+
   const ERRORS = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
   const UNCLONEABLE = ["Function", "Symbol", "Promise", "WeakMap", "WeakSet", "Generator", "URL", "URLSearchParams"];
 

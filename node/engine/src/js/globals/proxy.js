@@ -2,8 +2,9 @@
 // whose loop QuickJS does not interrupt. Here every operation on a proxy, with or without a trap,
 // runs a getter, so such a loop uses gas and can be interrupted.
 
-/** @import { Tools, Unchecked } from "./tools" */
-(/** @type {Tools} */ { cost, hide }) => {
+(/** @type {import("./tools").Tools} */ { cost, hide }) => {
+  /** @typedef {import("./tools").Unchecked} Unchecked */
+
   const Native = Proxy;
   const { apply } = Reflect;
   const { from } = Array;
@@ -14,9 +15,9 @@
    */
   function chargeKeys(keys) {
     if (Object(keys) !== keys) return keys;
-    const copy = from({ length: keys.length }, (_, at) => keys[at]);
-    cost(copy.length ** 2 / 8);
-    return copy;
+    const length = Number(keys.length) || 0;
+    cost(length ** 2 / 8);
+    return from({ length }, (_, at) => keys[at]);
   }
 
   // Reflect has one function for each trap.

@@ -1,7 +1,9 @@
 // URL and URLSearchParams, backed by the url crate.
 
-/** @import { Method, Tools, Unchecked } from "./tools" */
-(/** @type {Tools} */ { cost, hide, native }) => {
+(/** @type {import("./tools").Tools} */ { cost, hide, native }) => {
+  /** @typedef {import("./tools").Method} Method */
+  /** @typedef {import("./tools").Unchecked} Unchecked */
+
   const PARTS = "href search origin protocol username password host hostname port pathname hash".split(" ");
   const [HREF, SEARCH] = [0, 1];
   const MAX_LENGTH = 100_000;

@@ -25,6 +25,15 @@ fn each_global_works_when_it_is_the_only_one_named() {
 }
 
 #[test]
+fn work_on_part_of_a_typed_array_is_charged_for_that_part() {
+    let mut world = function(
+        "const a = new Uint8Array(1e6);
+         for (let i = 0; i < 200; i++) a.fill(1, i, i + 1).set(a.slice(-4), a.indexOf(1, i));",
+    );
+    assert!(world.mutate_raw("f", "{}").unwrap().cost.gas < 30);
+}
+
+#[test]
 fn everything_reachable_from_the_global_object_is_frozen() {
     let body = "
         const seen = new Set([globalThis, Uint8Array.from, Uint8Array.prototype.fill, Object.prototype.toString]);
