@@ -103,6 +103,7 @@ test("flower dev follows every input and recovers from a failed build", { timeou
   const lines = createInterface({ input: dev.stdout })[Symbol.asyncIterator]();
   const next = async (name) => {
     const event = JSON.parse((await lines.next()).value);
+    assert.ok(event.event !== "failed" || name !== "started", event.message);
     return event.event === name ? event : next(name);
   };
   assert.equal((await next("started")).consoleUrl, `${probe.adminUrl}/console/`);

@@ -5,6 +5,9 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
+// The settings of the shell must not reach the commands under test.
+for (const name of Object.keys(process.env)) if (name.startsWith("FLOWER_")) delete process.env[name];
+
 const repository = (path) => fileURLToPath(new URL(path, import.meta.url));
 
 /** A temporary directory with these files. With `packages`, it can import the SDK and the test tools. */
