@@ -47,6 +47,10 @@ const PACKAGES: Files = embed!(
         "client/client.js",
         "client/client.d.ts",
         "client/worker.js",
+        "client/pages.js",
+        "client/pages.d.ts",
+        "client/react.js",
+        "client/react.d.ts",
     ]
 );
 const VENDOR: &str = "vendor/flower";

@@ -1,0 +1,3 @@
+export { feed, popularTags, publish, unpublish } from "./articles";
+export { isFavourite, setFavourite } from "./favourites";
+export { me } from "./users";

@@ -1,0 +1,5 @@
+import { typedHooks } from "@flower/client/react";
+import type * as app from "../app";
+
+export type App = typeof app;
+export const { useQuery, usePaginatedQuery, useMutation } = typedHooks<App>();
