@@ -124,7 +124,8 @@ fn has_postgres() -> bool {
         .any(|version| version.path().join("bin/postgres").exists())
 }
 
-async fn install(package: &str) -> Result<()> {
+/// Installs a Debian package.
+pub async fn install(package: &str) -> Result<()> {
     let line = "DEBIAN_FRONTEND=noninteractive apt-get install -y -q --no-install-recommends";
     let args: Vec<&str> = line.split(' ').chain([package]).collect();
     step(&format!("installing {package}"), async {

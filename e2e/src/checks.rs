@@ -90,6 +90,25 @@ pub fn standard(fresh: Option<u32>) -> Vec<Check> {
     checks
 }
 
+/// The console and the blog example in headless Chromium.
+pub async fn browser() -> Result<String> {
+    // The same features as `budgets`, so that nothing is built twice.
+    let build = "cargo build --quiet --workspace --bins --features flower-node/count-allocations";
+    Check::new("the build", build).run().await?;
+    Check::new("browser", "e2e/browser/run").run().await
+}
+
+/// Installs Chromium unless a browser is available.
+pub async fn ensure_chromium() -> Result<()> {
+    let found = ["chromium", "chromium-browser", "google-chrome"]
+        .into_iter()
+        .any(on_path);
+    match found || std::env::var_os("CHROMIUM").is_some() {
+        true => Ok(()),
+        false => crate::bench::install("chromium").await,
+    }
+}
+
 /// Checks that installed packages work outside the checkout.
 pub fn packaging() -> Vec<Check> {
     vec![

@@ -77,6 +77,12 @@ async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
     }
     let fresh = options.all.then(|| uuid::Uuid::new_v4().as_fields().0);
     let mut rows = run_checks(options, checks::standard(fresh)).await;
+    if options.wants("browser") {
+        rows.push(match checks::ensure_chromium().await {
+            Ok(()) => timed("browser", checks::browser()).await,
+            Err(why) => options.unavailable("browser", &format!("{why:#}")),
+        });
+    }
     for (name, work) in charts::checks(paths) {
         match charts::missing_tool(name) {
             _ if !options.wants(name) => {}

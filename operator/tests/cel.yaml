@@ -62,3 +62,7 @@
   accepted: false
 - { case: a restore added later, old: {}, spec: { restore: { store: { url: "s3://b", secretName: s } } }, accepted: false }
 - { case: a restore removed, old: { restore: { store: { url: "s3://b", secretName: s } } }, spec: {}, accepted: true }
+- case: an identity provider
+  spec: { endUsers: { origins: ["https://a.example"], jwt: { issuer: i, audience: a, keysSecretName: k } } }
+  accepted: true
+- { case: an identity provider without keys, spec: { endUsers: { jwt: { issuer: i, audience: a } } }, accepted: false }

@@ -129,7 +129,10 @@ pub async fn ready(paths: &Paths) -> Result<()> {
         // After a restart, the Ready conditions are stale and would end the wait too early.
         let sockets = std::fs::read_to_string("/proc/net/unix")?;
         let started = sockets.matches(DEVICE_SOCKET).count();
-        ensure!(started >= Node::ALL.len(), "{started} kubelets have started");
+        ensure!(
+            started >= Node::ALL.len(),
+            "{started} kubelets have started"
+        );
         let seen = run(
             &kubectl,
             &[&*config, "get", "nodes", "-o", path, "--request-timeout=5s"],

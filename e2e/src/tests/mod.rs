@@ -17,6 +17,7 @@ mod copied;
 mod derived;
 mod dns_outage;
 mod drained;
+mod end_users;
 mod etcd_restored;
 mod faults;
 mod group_faults;
@@ -117,6 +118,7 @@ pub const ALL: &[Test] = &[
     backup::S3S,
     backup::SEAWEEDFS,
     plugin::TEST,
+    end_users::TEST,
     derived::REPLACED,
     derived::BUILT,
     capacity::resize::TEST,

@@ -1,10 +1,16 @@
 //! Every `kubectl flower` command, against a cluster that requires TLS.
 
 use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use serde_json::json;
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::Test;
 use crate::cluster::Scene;
@@ -41,6 +47,7 @@ async fn run(scene: Scene) -> Result<String> {
         (0..3).all(|ordinal| status.contains(&flower.pod(ordinal))),
         "{status}"
     );
+    step("console", console(&scene)).await?;
 
     plugin("promote db db-g0-2").await?;
     flower.shows("/leaders", "db-g0-2").await?;
@@ -83,9 +90,44 @@ async fn run(scene: Scene) -> Result<String> {
         );
     }
     Ok(format!(
-        "nine commands; a report of {} bytes without secrets",
+        "ten commands; a report of {} bytes without secrets",
         report.len()
     ))
+}
+
+/// Checks that the printed address serves the console, and that its token opens the admin API.
+async fn console(scene: &Scene) -> Result<()> {
+    let mut child = tokio::process::Command::new(target().join("debug/kubectl-flower"))
+        .args(["-n", &scene.namespace, "console", "db", "--no-open"])
+        .env("PATH", programs::path("kubectl")?.with_file_name(""))
+        .env("KUBECONFIG", scene.cluster.paths.kubeconfig("admin"))
+        .stdout(Stdio::piped())
+        .kill_on_drop(true)
+        .spawn()?;
+    let mut lines = BufReader::new(child.stdout.take().context("no output")?).lines();
+    let address = lines.next_line().await?.unwrap_or_default();
+    let (origin, token) = address
+        .split_once("/console/#token=")
+        .context("no address was printed")?;
+    let page = crate::http::get(&format!("{origin}/console/")).await?;
+    ensure!(page.contains("<title>Flower"), "{page}");
+    let token = token.replace("%2D", "-").replace("%5F", "_");
+    crate::run::run(
+        target().join("debug/flower"),
+        &[
+            "footprint",
+            "--admin-url",
+            origin,
+            &format!("--token={token}"),
+        ],
+    )
+    .await?;
+    kill(
+        Pid::from_raw(child.id().context("the plugin has exited")? as i32),
+        Signal::SIGINT,
+    )?;
+    child.wait().await?;
+    Ok(())
 }
 
 /// Runs `kubectl flower` in `folder`, with arguments separated by spaces.
