@@ -16,7 +16,7 @@ const MORE: &str = "Other `flower` commands work too, with the cluster as their 
 pub struct Cli {
     #[command(flatten)]
     pub kubectl: Kubectl,
-    /// The pod that a `flower` command connects to [default: the leader of group 0].
+    /// The pod that the console or a `flower` command connects to [default: the leader of group 0].
     #[arg(long)]
     pub pod: Option<String>,
     #[command(subcommand)]
@@ -33,6 +33,8 @@ pub enum Command {
         #[arg(short, long, default_value = "text")]
         output: Output,
     },
+    /// Open the web console in a browser.
+    Console(Console),
     /// Deploy a bundle, as `flower deploy` does.
     Deploy(Delegated),
     /// Call a mutation, as `flower call` does.
@@ -85,6 +87,18 @@ pub enum Command {
     },
     #[command(external_subcommand)]
     Other(Vec<String>),
+}
+
+#[derive(Args)]
+pub struct Console {
+    /// The FlowerCluster.
+    pub cluster: String,
+    /// The local port; 0 chooses a free one.
+    #[arg(long, default_value_t = 0)]
+    pub port: u16,
+    /// Print the address without starting a browser.
+    #[arg(long)]
+    pub no_open: bool,
 }
 
 #[derive(Args)]

@@ -129,6 +129,20 @@ impl Cluster {
         pods
     }
 
+    /// The pod to connect to: the named one, or else the first of [`Self::running_pods`].
+    pub fn choose_pod(&self, name: Option<&str>) -> Result<&Pod> {
+        self.ensure_not(&["hibernated"])?;
+        match name {
+            Some(name) => self.pod(name),
+            None => self.running_pods().into_iter().next().with_context(|| {
+                format!(
+                    "no pod is running; see `kubectl flower status {}`",
+                    self.name
+                )
+            }),
+        }
+    }
+
     /// Fails if one of these Boolean fields of the spec is set.
     pub fn ensure_not(&self, states: &[&str]) -> Result<()> {
         for state in states {

@@ -23,23 +23,11 @@ pub async fn run(
         !LOCAL.contains(&verb),
         "`flower {verb}` works on this computer, not on a cluster; run it directly"
     );
-    cluster.ensure_not(&["hibernated"])?;
-    let pod = match pod {
-        Some(name) => cluster.pod(name)?,
-        None => {
-            ensure!(
-                !NEED_POD.contains(&verb),
-                "{verb} acts on one node; choose it with --pod"
-            );
-            let best = cluster.running_pods().into_iter().next();
-            best.with_context(|| {
-                format!(
-                    "no pod is running; see `kubectl flower status {}`",
-                    cluster.name
-                )
-            })?
-        }
-    };
+    ensure!(
+        pod.is_some() || !NEED_POD.contains(&verb),
+        "{verb} acts on one node; choose it with --pod"
+    );
+    let pod = cluster.choose_pod(pod)?;
     let (tokens, tunnel) = tokio::try_join!(cluster.tokens(), Tunnel::open(cluster, &pod.name))?;
     let sibling = std::env::current_exe()?.with_file_name("flower");
     let mut flower = Command::new(if sibling.is_file() {

@@ -4,6 +4,7 @@
 mod args;
 mod backup;
 mod cluster;
+mod console;
 mod delegate;
 mod kubectl;
 mod promote;
@@ -92,6 +93,11 @@ async fn run(
             args,
         } if args.is_empty() => backup::run(&find(&cluster).await?, name, wait).await?,
         Command::Backup { cluster, args, .. } => return delegate("backup", &cluster, &args).await,
+        Command::Console(args) => {
+            let cluster = Cluster::find(&kubectl, &args.cluster).await?;
+            console::run(cluster, pod.clone(), &args).await?;
+            return Ok(ExitCode::SUCCESS);
+        }
         Command::Deploy(rest) => return delegate("deploy", &rest.cluster, &rest.args).await,
         Command::Call(rest) => return delegate("call", &rest.cluster, &rest.args).await,
         Command::Query(rest) => return delegate("query", &rest.cluster, &rest.args).await,
