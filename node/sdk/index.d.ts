@@ -3,6 +3,8 @@
 declare const table_: unique symbol;
 declare const optional_: unique symbol;
 declare const derived_: unique symbol;
+declare const default_: unique symbol;
+declare const input_: unique symbol;
 
 /** A row id. Ids are strings that sort in commit order. */
 export type Id<Name extends string = string> = string & { readonly [table_]?: Name };
@@ -11,7 +13,21 @@ export type Id<Name extends string = string> = string & { readonly [table_]?: Na
 export interface Type<Value> {
   /** May be absent. Null counts as absent. */
   optional(): OptionalType<Value>;
+  /** May be left out or null in input, and then has this value. */
+  default(value: Exclude<Value, undefined>): DefaultType<Exclude<Value, undefined>>;
   readonly spec: object;
+}
+/** A type that also accepts other input, such as a `Date` for a time. */
+export interface ConvertingType<Value, Input> extends Type<Value> {
+  readonly [input_]: Input;
+  optional(): OptionalType<Value> & { readonly [input_]: Input };
+  default(
+    value: Exclude<Value, undefined> | Input,
+  ): DefaultType<Exclude<Value, undefined>> & { readonly [input_]: Input };
+}
+/** A type with a default. */
+export interface DefaultType<Value> extends Type<Value> {
+  readonly [default_]: true;
 }
 /** A type whose value may be absent. */
 export interface OptionalType<Value> extends Type<Value | undefined> {
@@ -35,6 +51,17 @@ export type ObjectOf<F extends Fields> = {
   [K in OptionalKeys<F>]?: ValueOf<F[K]> | undefined;
 };
 
+type InputValue<T> = T extends { readonly [input_]: infer I } ? I : ValueOf<T>;
+type Omittable<F extends Fields> = {
+  [K in keyof F]: F[K] extends OptionalType<any> | DefaultType<any> ? K : never;
+}[keyof F];
+/** The input that a set of fields accepts: defaults may be left out, and times may be dates. */
+export type InputOf<F extends Fields> = {
+  [K in Exclude<keyof F, Omittable<F>>]: InputValue<F[K]>;
+} & {
+  [K in Omittable<F>]?: InputValue<F[K]> | undefined;
+};
+
 export const t: {
   /** The id of a row in the given table. Whether the row exists is not checked. */
   id<Name extends string>(table: Name | Table<Name, any, any>): Type<Id<Name>>;
@@ -45,8 +72,8 @@ export const t: {
   /** A finite number. */
   number(): Type<number>;
   bool(): Type<boolean>;
-  /** Milliseconds since 1970. */
-  time(): Type<number>;
+  /** Milliseconds since 1970. A `Date` is accepted and converted. */
+  time(): ConvertingType<number, number | Date>;
   /** Any JSON. */
   json(): Type<any>;
   /** The lease of a claimed queue message. */
@@ -54,16 +81,31 @@ export const t: {
   /** One of the given strings. */
   oneOf<const Values extends readonly string[]>(...values: Values): Type<Values[number]>;
   /** An array of at most `max` items. */
-  list<Item>(item: Type<Item>, max?: number): Type<Item[]>;
+  list<Item, Input = Item>(
+    item: Type<Item> & { readonly [input_]?: Input },
+    max?: number,
+  ): ConvertingType<Item[], Input[]>;
+  /** Any of the given types. The first one that fits applies. */
+  union<Members extends readonly Type<any>[]>(
+    ...members: Members
+  ): ConvertingType<ValueOf<Members[number]>, InputValue<Members[number]>>;
   /** An object with exactly these fields. */
-  record<F extends Fields>(fields: F): Type<ObjectOf<F>>;
+  record<F extends Fields>(fields: F): ConvertingType<ObjectOf<F>, InputOf<F>>;
   optional<Value>(type: Type<Value>): OptionalType<Value>;
 };
 
 /** The fields of an ordered index. `id` is implicitly the last field. */
 export type Index<F extends Fields> =
   | readonly (keyof F & string)[]
-  | { readonly on: readonly (keyof F & string)[] };
+  | {
+      readonly on: readonly (keyof F & string)[];
+      /** Rejects a second row with the same values. Absent values never conflict. */
+      readonly unique?: boolean;
+      /** Maintains `count()` for every prefix of the fields. */
+      readonly count?: boolean;
+      /** Maintains `count()` and the `sum()` of these fields for every prefix. */
+      readonly sum?: readonly (keyof F & string)[];
+    };
 
 /** A declared table. */
 export interface Table<
@@ -99,7 +141,8 @@ export interface Between<Value> {
 export type Where<R = any, On extends PropertyKey = string> = {
   [K in On]?: FieldOf<R, K> | null | Between<FieldOf<R, K>>;
 };
-type FieldOf<R, K> = K extends keyof R ? Exclude<R[K], undefined> : any;
+type FieldOf<R, K> = K extends keyof R ? Bound<Exclude<R[K], undefined>> : any;
+type Bound<V> = V extends readonly (infer Item)[] ? Bound<Item> : V extends number ? V | Date : V;
 type On<I> = I extends readonly (infer Name extends string)[]
   ? Name
   : I extends { readonly on: readonly (infer Name extends string)[] }
@@ -110,16 +153,25 @@ type On<I> = I extends readonly (infer Name extends string)[]
 export interface Range<R = any> extends Iterable<R> {
   /** Reverses the order. */
   desc(): Range<R>;
+  /** The rows that pass a test. Rejected rows still count toward the read limits. */
+  filter<S extends R>(predicate: (row: R) => row is S): Range<S>;
+  filter(predicate: (row: R) => unknown): Range<R>;
   /** At most `n` rows. */
   take(n: number): Range<R>;
   first(): R | null;
   all(): R[];
-  /** Counts the rows. The whole range counts toward the read limits. */
+  /** Counts the rows. It reads the whole range, unless the index maintains the count. */
   count(): number;
-  /** Sums a field or a function of each row. The whole range counts toward the read limits. */
+  /** Sums a field or a function of each row. It reads the whole range, unless the index maintains the sum. */
   sum(what: string | ((row: R) => number)): number;
-  /** Returns up to `size` rows (default 50) and the cursor of the next page, or null at the end. */
-  page(options?: { cursor?: string | null; size?: number }): { rows: R[]; cursor: string | null };
+  /**
+   * Returns up to `size` rows (default 50) and the cursor of the next page, or null at the end.
+   * With `endCursor`, it returns all rows up to that cursor instead.
+   */
+  page(options?: { cursor?: string | null; endCursor?: string | null; size?: number }): {
+    rows: R[];
+    cursor: string | null;
+  };
 }
 
 /** A table in a query. */
@@ -135,13 +187,13 @@ export interface IndexReader<R = any, On extends PropertyKey = string> {
   range(where?: Where<R, On>): Range<R>;
 }
 /** A table in a mutation. */
-export interface Writer<R = any> extends Reader<R> {
+export interface Writer<R = any, Input = Without<R, "id">> extends Reader<R> {
   /** Inserts a row and returns its id. */
-  insert(row: Without<R, "id">): R extends { readonly id: infer I } ? I : Id;
+  insert(row: Input): R extends { readonly id: infer I } ? I : Id;
   /** Updates the given fields; `undefined` removes one. Throws if the row does not exist. */
-  patch(id: string, changes: Partial<Without<R, "id">>): void;
+  patch(id: string, changes: Partial<Input>): void;
   /** Replaces all fields. Throws if the row does not exist. */
-  replace(id: string, row: Without<R, "id">): void;
+  replace(id: string, row: Input): void;
   /** Deletes a row and returns whether it existed. */
   delete(id: string): boolean;
 }
@@ -172,7 +224,7 @@ type Reading<T> = T extends Table<infer Name, infer F, infer I>
   ? Reader<Row<F, Name>> & Indexes<Row<F, Name>, I>
   : never;
 type Writing<T> = T extends Table<infer Name, infer F, infer I>
-  ? Writer<Row<F, Name>> & Indexes<Row<F, Name>, I>
+  ? Writer<Row<F, Name>, InputOf<F>> & Indexes<Row<F, Name>, I>
   : never;
 type Value<D> = D extends Derived<any, infer K, infer V, infer Index>
   ? ValueReader<ObjectOf<K>, V> & {
@@ -325,14 +377,14 @@ export interface Declared<Kind extends "query" | "mutation", Args = any, Result 
 export function query<A extends Fields = {}, R = unknown>(
   definition: Definition<A, R>,
   handler: (db: Db, args: ObjectOf<A>) => R,
-): Declared<"query", ObjectOf<A>, R>;
+): Declared<"query", InputOf<A>, R>;
 export function query<R>(handler: (db: Db, args: any) => R): Declared<"query", any, R>;
 
 /** Declares an atomic mutation. The handler and its helpers must be synchronous. */
 export function mutation<A extends Fields = {}, R = unknown>(
   definition: Definition<A, R>,
   handler: (tx: Tx, args: ObjectOf<A>) => R,
-): Declared<"mutation", ObjectOf<A>, R>;
+): Declared<"mutation", InputOf<A>, R>;
 export function mutation<R>(handler: (tx: Tx, args: any) => R): Declared<"mutation", any, R>;
 
 /** How failed timers, cron runs and messages are retried. */
@@ -372,9 +424,9 @@ export interface Jobs<Payload> {
 }
 
 /** A declared timer. */
-export interface Timer<Args> extends Jobs<Args> {
+export interface Timer<Args, Input = Args> extends Jobs<Args> {
   /** Schedules the handler, replacing any timer with the same key. Returns the timer's id. */
-  set(tx: Tx, args: Args, options?: JobOptions): string;
+  set(tx: Tx, args: Input, options?: JobOptions): string;
 }
 
 /** Declares a mutation that runs later. Its effects commit exactly once. */
@@ -382,7 +434,7 @@ export function timer<A extends Fields = Record<never, never>>(
   name: string,
   options: { args?: A } & RetryOptions,
   handler: (tx: Tx, args: ObjectOf<A>) => void,
-): Timer<ObjectOf<A>>;
+): Timer<ObjectOf<A>, InputOf<A>>;
 
 /** Declares a mutation that runs on a schedule: `[second] minute hour day month weekday`. */
 export function cron(
@@ -411,9 +463,9 @@ export interface Message<Body = unknown> {
 }
 
 /** A declared queue. Using a stale lease rejects the whole mutation with `stale-lease`. */
-export interface Queue<Body> extends Jobs<Body> {
+export interface Queue<Body, Input = Body> extends Jobs<Body> {
   /** Adds a message, unless the queue holds one with the same key. Returns the message's id. */
-  send(tx: Tx, body: Body, options?: JobOptions): string;
+  send(tx: Tx, body: Input, options?: JobOptions): string;
   /** Leases up to `max` available messages; 1 by default. */
   claim(tx: Tx, options?: { max?: number; leaseMs?: number }): Message<Body>[];
   /** Makes the lease last at least `leaseMs` from now, and returns its expiry. */
@@ -432,7 +484,7 @@ export interface Queue<Body> extends Jobs<Body> {
 export function queue<B extends Fields = Record<never, never>>(
   name: string,
   options?: { body?: B; leaseMs?: number } & RetryOptions,
-): Queue<ObjectOf<B>>;
+): Queue<ObjectOf<B>, InputOf<B>>;
 
 /** An application error declared in `errors`. Clients receive the code `fault:<code>`. */
 export interface Fault extends Error {

@@ -41,7 +41,9 @@ function checkPlain(value, where) {
   }
 }
 
-// `wrong` is what is wrong with the type: it is told where the type is used, by name.
+const NO_DEFAULT = ".default(value) takes a constant other than null; use .optional(), or compute it in the handler";
+
+// `wrong` describes an invalid type. It is reported where the type is used, with the field's name.
 class Type {
   constructor(spec, wrong) {
     this.spec = Object.freeze(spec);
@@ -49,9 +51,19 @@ class Type {
     Object.freeze(this);
   }
   optional(...args) {
-    checkArity(".optional()", args, 0, "apply a default in the handler");
+    checkArity(".optional()", args, 0, "use .default(value) for a default");
     if (this.spec.type === "optional") return this;
-    return new Type({ type: "optional", inner: this.spec }, this.wrong);
+    const wrong = this.spec.type === "default" ? "a type with a default is already optional" : undefined;
+    return new Type({ type: "optional", inner: this.spec }, this.wrong ?? wrong);
+  }
+  default(...args) {
+    checkArity(".default(value)", args, 1);
+    const json = JSON.stringify(args[0], function (key, value) {
+      return this[key] instanceof Date ? this[key].getTime() : value;
+    });
+    const wrong = json === undefined || json === "null" ? NO_DEFAULT : undefined;
+    const inner = this.spec.inner ?? this.spec;
+    return new Type({ type: "default", inner, value: JSON.parse(json ?? "null") }, this.wrong ?? wrong);
   }
 }
 
@@ -120,6 +132,15 @@ function recordOf(fields) {
   return given(spec, bad && `${bad[0]}: ${bad[1].wrong}`);
 }
 
+/** @param {Type[]} types */
+function unionOf(...types) {
+  const members = types.map((type) => typeOf(type, "a member of t.union"));
+  let wrong = members.find((member) => member.wrong !== undefined)?.wrong;
+  if (members.length < 2 || members.length > 32) wrong ??= "t.union() takes 2 to 32 types";
+  if (members.some((member) => member.spec.inner)) wrong ??= "apply .optional() or .default() to the whole union";
+  return new Type({ type: "union", members: members.map((member) => member.spec) }, wrong);
+}
+
 /** Types of fields, arguments and results. */
 export const t = Object.freeze({
   id: checked("t.id(table)", (table) => given({ type: "id", table: String(table?.name ?? table) })),
@@ -135,6 +156,7 @@ export const t = Object.freeze({
   json: checked("t.json()", () => given({ type: "json" }), "use t.record() or t.list() to declare a shape"),
   lease: checked("t.lease()", () => new Type(LEASE)),
   oneOf,
+  union: unionOf,
   list: checked("t.list(item, max)", listOf),
   record: checked("t.record(fields)", recordOf),
   optional: checked("t.optional(type)", (type) => typeOf(type, "the argument of t.optional").optional()),
@@ -145,18 +167,18 @@ function indexesOf(name, indexes) {
   for (const index of Object.keys(indexes ?? {})) {
     const declared = indexes[index];
     const where = `index ${index} of table ${name}`;
-    const unknown = isObject(declared) ? Object.keys(declared).filter((key) => key !== "on") : [];
-    for (const key of unknown) {
-      const unique =
-        "; unique indexes are not supported. Check the index in the mutation before inserting: " +
-        "mutations are serializable, so the check is safe";
-      problems.push(`${where} has an unknown option '${key}'${key === "unique" ? unique : ""}`);
+    const { on: _, unique = false, count = false, sum = [], ...unknown } = isObject(declared) ? declared : {};
+    for (const key of Object.keys(unknown)) {
+      problems.push(`${where} has an unknown option '${key}'; expected on, unique, count or sum`);
+    }
+    if (typeof unique !== "boolean" || typeof count !== "boolean" || !Array.isArray(sum)) {
+      throw new TypeError(`${where}: unique and count must be true or false, and sum an array of field names`);
     }
     const on = declared?.on ?? declared;
     if (!Array.isArray(on)) {
       throw new TypeError(`index ${index} of table ${name} must be an array of field names`);
     }
-    out[index] = { on: [...on] };
+    out[index] = { on: [...on], unique, count, sum: [...sum] };
   }
   return out;
 }

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::{access::Allow, features::FeatureLevel, jobs::Declaration};
 
@@ -26,10 +27,10 @@ pub struct Manifest {
 impl Manifest {
     /// The feature level that a group needs to run the bundle.
     pub fn feature_level(&self) -> FeatureLevel {
-        if self
-            .functions
-            .values()
-            .any(|function| function.allow.is_some() || function.internal)
+        let restricted = |function: &Function| function.allow.is_some() || function.internal;
+        if self.functions.values().any(restricted)
+            || self.tables.values().any(Table::has_extended_index)
+            || self.types().any(FieldType::is_extended)
         {
             return FeatureLevel::APPLICATIONS;
         }
@@ -37,6 +38,18 @@ impl Manifest {
             true => FeatureLevel::BASE,
             false => FeatureLevel::JOBS,
         }
+    }
+
+    fn types(&self) -> impl Iterator<Item = &FieldType> {
+        let fields = self.tables.values().flat_map(|table| &table.fields);
+        let keys = self.derived.values().flat_map(|derived| &derived.key);
+        let values = self.derived.values().map(|derived| &derived.value);
+        let signatures = self
+            .functions
+            .values()
+            .flat_map(|function| function.args.iter().chain(&function.returns));
+        let named = fields.chain(keys).map(|(_, ty)| ty);
+        named.chain(values).chain(signatures)
     }
 }
 
@@ -50,12 +63,50 @@ pub struct Table {
     pub indexes: BTreeMap<String, Index>,
 }
 
-/// An ordered index: an equality prefix and one range are read from it.
+impl Table {
+    /// The type of a field.
+    pub fn field(&self, name: &str) -> Option<&FieldType> {
+        let found = self.fields.iter().find(|(field, _)| field == name);
+        found.map(|(_, ty)| ty)
+    }
+
+    /// The number of list fields in an index.
+    pub fn lists_in(&self, index: &Index) -> usize {
+        let types = index.on.iter().filter_map(|name| self.field(name));
+        types
+            .filter(|ty| matches!(ty.required(), FieldType::List { .. }))
+            .count()
+    }
+
+    fn has_extended_index(&self) -> bool {
+        let extended =
+            |index: &Index| index.unique || index.has_totals() || self.lists_in(index) > 0;
+        self.indexes.values().any(extended)
+    }
+}
+
+/// An ordered index. A range reads it by an equality prefix and bounds on one more field.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Index {
     /// Field names, in order; the row's id is the implicit last.
     pub on: Vec<String>,
+    /// Whether two rows must differ in these fields. Absent values never conflict.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unique: bool,
+    /// Whether a count is maintained for every prefix of the fields.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub count: bool,
+    /// Numeric fields whose sums are maintained for every prefix, along with the count.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sum: Vec<String>,
+}
+
+impl Index {
+    /// Whether counts or sums are maintained.
+    pub fn has_totals(&self) -> bool {
+        self.count || !self.sum.is_empty()
+    }
 }
 
 /// A value that a function of the bundle computes from rows and other derived values, one
@@ -167,6 +218,51 @@ pub enum FieldType {
         /// The type when present.
         inner: Box<FieldType>,
     },
+    /// Any of several types.
+    Union {
+        /// The alternatives. The first one that fits applies.
+        members: Vec<FieldType>,
+    },
+    /// May be absent or null in input, and is then replaced by a constant.
+    Default {
+        /// The type of the value.
+        inner: Box<FieldType>,
+        /// The constant.
+        #[serde(deserialize_with = "any_json")]
+        value: Value,
+    },
+}
+
+fn any_json<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Value, D::Error> {
+    Ok(crate::plain::field(from)?.unwrap_or_default())
+}
+
+impl FieldType {
+    /// The type without `optional` or a default.
+    pub fn required(&self) -> &Self {
+        match self {
+            Self::Optional { inner } | Self::Default { inner, .. } => inner.required(),
+            _ => self,
+        }
+    }
+
+    /// The declared default.
+    pub fn default_value(&self) -> Option<&Value> {
+        match self {
+            Self::Default { value, .. } => Some(value),
+            _ => None,
+        }
+    }
+
+    /// Whether it contains a union or a default, which the first release cannot parse.
+    fn is_extended(&self) -> bool {
+        match self {
+            Self::Union { .. } | Self::Default { .. } => true,
+            Self::Optional { inner } | Self::List { item: inner, .. } => inner.is_extended(),
+            Self::Record { fields } => fields.iter().any(|(_, ty)| ty.is_extended()),
+            _ => false,
+        }
+    }
 }
 
 /// What a function is.

@@ -131,6 +131,7 @@ pub mod code {
     pub const DERIVED_REJECTED: &str = "derived-rejected";
     pub const DERIVED_CYCLE: &str = "derived-cycle";
     pub const DERIVED_DEPTH: &str = "derived-depth";
+    pub const UNIQUE_VIOLATION: &str = "unique-violation";
     pub const STALE_LEASE: &str = "stale-lease";
     pub const TOO_STALE: &str = "too-stale";
     pub const WATCH_GONE: &str = "watch-gone";

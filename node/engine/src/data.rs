@@ -2,8 +2,10 @@
 
 pub(crate) mod codec;
 pub mod entry;
+pub(crate) mod index;
 pub mod key;
 pub(crate) mod range;
 pub(crate) mod record;
+pub(crate) mod totals;
 pub(crate) mod types;
 pub mod view;

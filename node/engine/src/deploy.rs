@@ -3,10 +3,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use flower_api::{Revision, manifest::Manifest};
+use flower_api::{
+    Revision,
+    manifest::{Manifest, Table},
+};
 
 use crate::{
     data::{
+        index::StoredIndex,
         key::{Space, meta},
         view::{Patch, PatchBuilder, View},
     },
@@ -77,6 +81,23 @@ impl Deployment {
     pub(crate) fn stored_index<'a>(&'a self, table: &str, index: &'a str) -> &'a str {
         let found = self.index_names.get(&format!("{table}.{index}"));
         found.map_or(index, String::as_str)
+    }
+
+    /// The indexes of a table.
+    pub(crate) fn indexes<'a>(
+        &'a self,
+        table: &'a str,
+        declared: &'a Table,
+    ) -> impl Iterator<Item = StoredIndex<'a>> {
+        declared
+            .indexes
+            .iter()
+            .map(move |(name, index)| StoredIndex {
+                table,
+                physical: self.stored_index(table, name),
+                declared: index,
+                fields: &declared.fields,
+            })
     }
 }
 
@@ -217,6 +238,7 @@ mod active;
 mod build;
 mod compare;
 mod diff;
+pub(crate) mod fill;
 mod history;
 pub(crate) mod layout;
 mod page;

@@ -93,7 +93,7 @@ fn transaction(view: Arc<dyn View>, deployment: Arc<Deployment>, stamp: Stamp) -
 pub(crate) fn rejected(error: DbError) -> CallError {
     CallError::Refused(problem::invalid_args(match error {
         DbError::Stop(error) => return *error,
-        DbError::Wrong(why) => why,
+        DbError::Wrong(why) | DbError::Duplicate(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     }))
 }

@@ -60,6 +60,16 @@ pub(crate) fn internal(detail: impl Into<String>) -> Problem {
     Problem::new(500, code::INTERNAL, "The function failed", detail)
 }
 
+/// A write violated a unique index, and the handler did not catch the error.
+pub(crate) fn unique_violation(detail: String) -> CallError {
+    CallError::Refused(Problem::new(
+        409,
+        code::UNIQUE_VIOLATION,
+        "Duplicate value",
+        detail,
+    ))
+}
+
 /// A derived value that refuses errors has one.
 pub(crate) fn derived_rejected(detail: impl Into<String>) -> CallError {
     let title = "A derived value rejected the mutation";

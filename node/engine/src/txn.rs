@@ -2,6 +2,7 @@
 
 mod caller;
 pub(crate) mod cursor;
+pub(crate) mod indexes;
 pub(crate) mod moments;
 pub mod reads;
 pub mod receipt;

@@ -21,7 +21,8 @@ function taken(name) {
 export function table(name, fields, { indexes = {} } = {}) {
   taken(name);
   const on = Object.entries(indexes).map(([index, spec]) => [index, spec.on ?? spec]);
-  const declared = Object.freeze({ what: "table", name, fields: Object.entries(fields), indexes: new Map(on) });
+  const unique = Object.keys(indexes).filter((index) => indexes[index].unique);
+  const declared = Object.freeze({ what: "table", name, fields: Object.entries(fields), indexes: new Map(on), unique });
   tables.set(name, declared);
   return declared;
 }

@@ -8,7 +8,7 @@ import { Recomputation, Refusal, errorOf, isGone, jsonOf, rejection } from "./re
 import { Rows } from "./rows.js";
 import { Session } from "./session.js";
 import { changes } from "./shapes.js";
-import { faults, t, wrong } from "./types.js";
+import { converted, faults, t, wrong } from "./types.js";
 
 export { derived, fault, forget, mutation, query, t, table };
 
@@ -91,10 +91,11 @@ export class Reference {
    * `{ refused: { code, detail } }` or `{ internal }`, the text that the node would log.
    */
   call(kind, name, given, { now, revision }) {
-    const args = JSON.parse(JSON.stringify(given));
+    let args = JSON.parse(JSON.stringify(given));
     const declared = this.functions.get(name);
     if (declared?.what !== kind) return { refused: { code: "unknown-function", detail: name } };
     if (declared.args) {
+      args = converted(declared.args, args);
       const found = wrong(faults(declared.args, args));
       if (found !== "") return { refused: { code: "invalid-args", detail: found } };
     }
@@ -136,6 +137,7 @@ export class Reference {
       return { refused: { code: thrown.code, detail: thrown.message } };
     }
     const { name, message, code, data } = errorOf(thrown);
+    if (name === "UniqueError") return this.#failed(declared, new Refusal("unique-violation", message));
     if (thrown instanceof Fault && declared.errors[code] !== undefined) {
       return { fault: { code, status: declared.errors[code], data, message } };
     }

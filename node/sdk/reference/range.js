@@ -62,11 +62,18 @@ export class Range {
     const found = source().filter(({ sort }) => test(sort));
     return descending ? found.reverse() : found;
   }
+  #matching() {
+    return this.#entries().filter(({ row }) => this.#at.keep?.(row) ?? true);
+  }
   #limited() {
-    return this.#entries().slice(0, this.#at.limit);
+    return this.#matching().slice(0, this.#at.limit);
   }
   #note(visited) {
-    this.#at.note?.(visited);
+    this.#at.note?.(this.#at.keep ? this.#entries() : visited);
+  }
+  filter(predicate) {
+    const { keep = () => true } = this.#at;
+    return this.#with({ keep: (row) => Boolean(keep(row) && predicate(row)) });
   }
   desc() {
     return this.#with({ descending: !this.#at.descending });
@@ -96,19 +103,17 @@ export class Range {
     const of = typeof what === "string" ? (row) => row[what] ?? 0 : what;
     return this.all().reduce((total, row) => total + of(row), 0);
   }
-  // The cursor is the place after which to go on; the node's own texts differ.
-  page({ cursor, size = 50 } = {}) {
+  // A cursor is the sort key of the last row. The node's cursors have another format.
+  page({ cursor, endCursor, size = 50 } = {}) {
     const most = Math.min(this.#at.limit, whole(size, "page({ size })"));
-    let rest = this.#entries();
-    if (cursor !== undefined && cursor !== null) {
-      const last = JSON.parse(cursor);
-      const sign = this.#at.descending ? -1 : 1;
-      rest = rest.filter(({ sort }) => sign * compareLists(sort, last) > 0);
-    }
-    const page = rest.slice(0, most);
-    this.#note(rest.slice(0, most + 1));
-    const more = page.length > 0 && rest.length > page.length;
-    const next = more ? JSON.stringify(page[page.length - 1].sort) : null;
+    const sign = this.#at.descending ? -1 : 1;
+    const follows = ({ sort }, text) => sign * compareLists(sort, JSON.parse(text)) > 0;
+    const rest = this.#matching().filter((entry) => !cursor || follows(entry, cursor));
+    const page = endCursor ? rest.filter((entry) => !follows(entry, endCursor)) : rest.slice(0, most);
+    this.#note(endCursor ? page : rest.slice(0, most + 1));
+    const last = page.at(-1) && JSON.stringify(page.at(-1).sort);
+    const more = last && page.length === most && this.#entries().some((entry) => follows(entry, last));
+    const next = endCursor || (more ? last : null);
     return Object.freeze({ rows: Object.freeze(page.map(({ row }) => row)), cursor: next });
   }
   *[Symbol.iterator]() {

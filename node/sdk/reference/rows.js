@@ -1,7 +1,7 @@
 // Rows: a map of maps. Every write makes its row anew; rows are frozen and hold their id first.
 
 import { compareLists } from "./order.js";
-import { fieldFaults, isOptional, wrong } from "./types.js";
+import { converted, fieldFaults, isOptional, wrong } from "./types.js";
 
 const DIGITS = "0123456789abcdefghijklmnopqrstuv";
 
@@ -22,6 +22,13 @@ export function freezeAll(value) {
     Object.freeze(value);
   }
   return value;
+}
+
+/** A row's keys in an index: one for each distinct item of a list. */
+function keysOf(row, [field, ...rest]) {
+  if (field === undefined) return [[]];
+  const items = [...new Set([row[field] ?? []].flat())];
+  return (items.length > 0 ? items : [null]).flatMap((item) => keysOf(row, rest).map((key) => [item, ...key]));
 }
 
 export class Rows {
@@ -50,10 +57,9 @@ export class Rows {
   }
   #sort(name, index) {
     const on = index === undefined ? [] : this.tables.get(name).indexes.get(index);
-    const found = [...this.byTable.get(name).values()].map((row) => ({
-      sort: [...on.map((field) => row[field] ?? null), row.id],
-      row,
-    }));
+    const found = [...this.byTable.get(name).values()].flatMap((row) =>
+      keysOf(row, on).map((key) => ({ sort: [...key, row.id], row })),
+    );
     return found.sort((a, b) => compareLists(a.sort, b.sort));
   }
   insert(name, given, id) {
@@ -85,14 +91,23 @@ export class Rows {
         throw new TypeError(`${name}: '${field}' is ${value}; only finite numbers can be stored`);
       }
     }
-    const { fields } = this.tables.get(name);
-    const plain = JSON.parse(JSON.stringify(given));
+    const { fields, indexes, unique } = this.tables.get(name);
+    const plain = converted({ kind: "record", fields }, JSON.parse(JSON.stringify(given)));
     const found = wrong(fieldFaults(fields, plain));
     if (found !== "") throw new TypeError(`invalid row for ${name}: ${found}`);
     const row = { id };
     for (const [field, type] of fields) {
       const value = plain[field];
       if (value !== undefined && !(isOptional(type) && value === null)) row[field] = value;
+    }
+    for (const index of unique) {
+      const on = indexes.get(index);
+      const keys = keysOf(row, on).filter((key) => !key.includes(null));
+      const others = this.entries(name, index).filter((entry) => entry.row.id !== id);
+      if (others.some(({ sort }) => keys.some((key) => compareLists(key, sort.slice(0, -1)) === 0))) {
+        const error = new Error(`${name}.${index}: another row already has the same ${on.join(", ")}`);
+        throw Object.assign(error, { name: "UniqueError" });
+      }
     }
     this.byTable.get(name).set(id, freezeAll(row));
     this.version += 1;

@@ -13,6 +13,9 @@ class Type {
   optional() {
     return this.kind === "optional" ? this : new Type("optional", { inner: this });
   }
+  default(value) {
+    return new Type("default", { inner: this.inner ?? this, value });
+  }
 }
 
 function nameOf(table) {
@@ -28,6 +31,7 @@ export const t = Object.freeze({
   time: () => new Type("time"),
   json: () => new Type("json"),
   oneOf: (...texts) => new Type("oneOf", { texts }),
+  union: (...members) => new Type("union", { members }),
   list: (item, most) => new Type("list", { item, most }),
   record: (fields) => new Type("record", { fields: Object.entries(fields) }),
   optional: (type) => type.optional(),
@@ -43,7 +47,8 @@ export function isScalar(type) {
 
 /** Whether `sum` takes a field of this type. */
 export function isNumeric(type) {
-  if (isOptional(type)) return isNumeric(type.inner);
+  if (type.inner) return isNumeric(type.inner);
+  if (type.members) return type.members.every(isNumeric);
   return ["int", "number", "time"].includes(type.kind);
 }
 
@@ -51,6 +56,8 @@ export function isNumeric(type) {
 export function describe(type) {
   switch (type.kind) {
     case "optional": return `${describe(type.inner)} or absent`;
+    case "default": return `${describe(type.inner)} (default ${JSON.stringify(type.value)})`;
+    case "union": return [...new Set(type.members.map(describe))].join(" or ");
     case "id": return `an id of ${type.table}`;
     case "text": return "a string";
     case "int": return "an integer";
@@ -96,6 +103,21 @@ function list({ item, most }, value, at, found) {
   value.forEach((part, i) => faults(item, part, below(at, i), found));
 }
 
+/** A JSON value with its defaults filled in and its timestamps converted. */
+export function converted(type, value) {
+  if (value === undefined || value === null) return type.kind === "default" ? type.value : value;
+  if (type.inner) return converted(type.inner, value);
+  if (type.kind === "time" && typeof value === "string" && /^\d{4}-\d\d-\d\dT.*Z$/.test(value)) return Date.parse(value);
+  if (type.kind === "list" && Array.isArray(value)) return value.map((item) => converted(type.item, item));
+  if (type.kind === "union") {
+    const member = type.members.find((member) => faults(member, converted(member, value)).length === 0);
+    return member ? converted(member, value) : value;
+  }
+  if (type.kind !== "record" || sort(value) !== "an object") return value;
+  const fields = type.fields.map(([name, field]) => [name, converted(field, value[name])]);
+  return { ...value, ...Object.fromEntries(fields.filter(([, item]) => item !== undefined)) };
+}
+
 /** What is wrong with a JSON value, as pairs of pointer and text. */
 export function faults(type, value, at = "", found = []) {
   const is = value === null ? "null" : Array.isArray(value) ? "list" : typeof value;
@@ -125,6 +147,8 @@ export function faults(type, value, at = "", found = []) {
       return fieldFaults(type.fields, value, at, found);
   }
   if (type.kind === "json") return found;
+  if (type.kind === "default") return faults(type.inner, value, at, found);
+  if (type.members?.some((member) => faults(member, value).length === 0)) return found;
   if (isOptional(type)) return value === null ? found : faults(type.inner, value, at, found);
   found.push([at, `must be ${describe(type)}, not ${sort(value)}`]);
   return found;

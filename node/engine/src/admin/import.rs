@@ -19,7 +19,10 @@ use crate::{
         record,
         view::{Direction, PatchBuilder, View},
     },
-    deploy::Deployment,
+    deploy::{
+        Deployment,
+        fill::{FillError, Filler},
+    },
     derived::CellId,
     error::ViewError,
     txn::receipt::{self, Ended, IdempotencyKey, Receipt, Scope},
@@ -224,32 +227,35 @@ fn write_row(
     if view.get(Space::Data, &key)?.is_some() || patch.get(Space::Data, &key).is_some() {
         return Ok(Err("it already exists".into()));
     }
-    Ok(put_row(deployment, last, line, key, patch))
+    match put_row(view, deployment, last, line, key, patch) {
+        Ok(()) => Ok(Ok(())),
+        Err(FillError::Misfit(why)) => Ok(Err(why)),
+        Err(FillError::Storage(error)) => Err(error),
+    }
 }
 
 fn put_row(
+    view: &dyn View,
     deployment: &Deployment,
     last: Revision,
     line: &RowLine,
     key: Vec<u8>,
     patch: &mut PatchBuilder,
-) -> Result<(), String> {
+) -> Result<(), FillError> {
     let RowLine { table, id, .. } = line;
     // Ids are made of revisions: one of a later revision would be made again.
     let next = codec::mint_id(Revision(last.0 + 1), 0).unwrap_or_default();
     if line.version > last || *id >= next {
-        return Err(format!(
-            "its revision is later than the export's revision {last}"
-        ));
+        return Err(format!("its revision is later than the export's revision {last}").into());
     }
     let declared = deployment.manifest.tables.get(table);
-    let declared = declared.ok_or("the application does not declare this table")?;
+    let declared =
+        declared.ok_or_else(|| "the application does not declare this table".to_owned())?;
     let mut row = record::parse(table, line.value.get())?;
     let body = record::canonical(table, declared, &mut row)?;
-    for (name, index) in &declared.indexes {
-        let physical = deployment.stored_index(table, name);
-        let key = record::index_key(table, physical, &index.on, &row, id)?;
-        patch.put(Space::Index, key, record::value(line.version, ""));
+    let mut filler = Filler::new(view, patch, None, line.version);
+    for index in deployment.indexes(table, declared) {
+        filler.row(index, id, None, Some(&row))?;
     }
     patch.put(Space::Data, key, record::value(line.version, &body));
     Ok(())

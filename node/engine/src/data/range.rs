@@ -1,7 +1,7 @@
 //! From `{ customer, placedAt: { gte, lt } }` to the bounds of a key range: an equality
 //! prefix of the fields and at most one range, the row's id being the implicit last field.
 
-use std::ops::Bound;
+use std::{borrow::Cow, ops::Bound};
 
 use flower_api::manifest::FieldType;
 use serde_json::{Map, Value};
@@ -138,20 +138,31 @@ fn push_checked(
     ty: &FieldType,
     value: &Value,
 ) -> Result<(), String> {
-    let fits = match (ty, value) {
-        (FieldType::Optional { .. }, Value::Null) => true,
-        (FieldType::Optional { inner }, value) => return push_checked(key, field, inner, value),
-        (FieldType::Id { .. } | FieldType::Text { .. } | FieldType::OneOf { .. }, v) => {
-            v.is_string()
-        }
-        (FieldType::Int { .. } | FieldType::Number | FieldType::Time, v) => v.is_number(),
-        (FieldType::Bool, v) => v.is_boolean(),
-        _ => false,
-    };
-    if !fits || !codec::push(key, value) {
+    if !bound_of(ty, value).is_some_and(|value| codec::push(key, &value)) {
+        let ty = match ty.required() {
+            FieldType::List { item, .. } => item,
+            ty => ty,
+        };
         return Err(format!("'{field}' must be {}", types::name(ty)));
     }
     Ok(())
+}
+
+/// The indexed form of a bound, if it is of the field's kind. A list is searched by its items.
+fn bound_of<'a>(ty: &FieldType, value: &'a Value) -> Option<Cow<'a, Value>> {
+    use FieldType as T;
+    match (ty, value) {
+        (T::Optional { .. } | T::List { .. }, Value::Null)
+        | (T::Id { .. } | T::Text { .. } | T::OneOf { .. }, Value::String(_))
+        | (T::Int { .. } | T::Number | T::Time, Value::Number(_))
+        | (T::Bool, Value::Bool(_)) => Some(Cow::Borrowed(value)),
+        (T::Time, Value::String(text)) => types::milliseconds(text).map(Cow::Owned),
+        (T::Optional { inner } | T::Default { inner, .. } | T::List { item: inner, .. }, _) => {
+            bound_of(inner, value)
+        }
+        (T::Union { members }, _) => members.iter().find_map(|member| bound_of(member, value)),
+        _ => None,
+    }
 }
 
 const OPS: [&str; 4] = ["gt", "gte", "lt", "lte"];

@@ -2,13 +2,15 @@
 //! `r`; an index entry's is partition NUL table NUL index NUL, the encoded fields, the id.
 //! Values begin with the revision that wrote them. Pure.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use flower_api::{
     PartitionId, Revision, limits,
     manifest::{FieldType, Table},
     plain,
 };
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, value::RawValue};
 
 use super::{
     codec,
@@ -65,10 +67,8 @@ pub(crate) fn counted_bytes(key: &[u8], physical: &str) -> u64 {
     (key.len() - revision) as u64
 }
 
-/// The key of a row's entry in an index.
-///
-/// # Errors
-/// When the key is too large, for the application's author.
+/// The key of a row's first entry in a plain index.
+#[cfg(test)]
 pub(crate) fn index_key(
     table: &str,
     physical: &str,
@@ -76,22 +76,17 @@ pub(crate) fn index_key(
     row: &Row,
     id: &str,
 ) -> Result<Vec<u8>, String> {
-    let mut key = index_prefix(table, physical);
-    for field in on {
-        let value = row.get(field).unwrap_or(&Value::Null);
-        if !codec::push(&mut key, value) {
-            return Err(format!("field '{field}' of {table} cannot be indexed"));
-        }
-    }
-    key.extend_from_slice(id.as_bytes());
-    let (bytes, most) = (counted_bytes(&key, physical), limits::KEY_BYTES);
-    if bytes > most {
-        return Err(format!(
-            "the index on {} of table {table} would need a key of {bytes} bytes; the limit is {most}",
-            on.join(", ")
-        ));
-    }
-    Ok(key)
+    let declared = &flower_api::manifest::Index {
+        on: on.to_vec(),
+        ..Default::default()
+    };
+    let index = super::index::StoredIndex {
+        table,
+        physical,
+        declared,
+        fields: &[],
+    };
+    Ok(index.entries(Some(row), id)?.keys.remove(0))
 }
 
 /// A value: the revision that wrote it, then the body.
@@ -114,17 +109,39 @@ pub(crate) fn with_id(id: &str, body: &str) -> String {
     format!("{{\"id\":\"{id}\"{comma}{rest}")
 }
 
-/// Checks a row against its table and gives it its stored form: declared order, nothing
-/// for fields that are absent.
+/// Adds the defaults of fields that were declared after the row was last written.
+pub(crate) fn with_defaults(table: &Table, body: String) -> Option<String> {
+    if table
+        .fields
+        .iter()
+        .all(|(_, ty)| ty.default_value().is_none())
+    {
+        return Some(body);
+    }
+    let stored: BTreeMap<&str, &RawValue> = serde_json::from_str(&body).ok()?;
+    if table
+        .fields
+        .iter()
+        .all(|(field, ty)| ty.default_value().is_none() || stored.contains_key(&field[..]))
+    {
+        return Some(body);
+    }
+    let member = |(field, ty): &(String, FieldType)| match stored.get(&field[..]) {
+        Some(value) => Some(format!("\"{field}\":{value}")),
+        None => Some(format!("\"{field}\":{}", ty.default_value()?)),
+    };
+    let members: Vec<String> = table.fields.iter().filter_map(member).collect();
+    Some(format!("{{{}}}", members.join(",")))
+}
+
+/// Validates a row and converts it to its stored form: declared order, defaults filled in, and
+/// absent fields left out.
 ///
 /// # Errors
-/// What is wrong, for the application's author.
+/// A message for the developer.
 pub(crate) fn canonical(name: &str, table: &Table, row: &mut Row) -> Result<String, String> {
-    let mut errors = Errors::default();
-    types::check_fields(&table.fields, row, "", &mut errors);
-    if !errors.0.is_empty() {
-        return Err(format!("invalid row for {name}: {}", errors.text()));
-    }
+    types::validate_row(table, row)
+        .map_err(|errors| format!("invalid row for {name}: {}", Errors(errors).text()))?;
     let mut ordered = Row::new();
     for (field, ty) in &table.fields {
         let optional = matches!(ty, FieldType::Optional { .. });

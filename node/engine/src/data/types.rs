@@ -1,10 +1,16 @@
-//! Checks JSON values against declared types; says where and what is wrong. For an optional
-//! type null is the same as absent. Pure.
+//! Validation of JSON values against declared types. For an optional type, null means absent.
 
-use flower_api::{manifest::FieldType, wire::FieldError};
+mod normalize;
+
+use flower_api::{
+    manifest::{FieldType, Table},
+    wire::FieldError,
+};
 use serde_json::{Map, Value};
 
 use super::codec;
+
+pub(crate) use normalize::{milliseconds, normalize, normalize_fields};
 
 /// More than so many errors of one value are not told.
 const MOST_ERRORS: usize = 20;
@@ -49,11 +55,62 @@ fn kind(value: &Value) -> &'static str {
     }
 }
 
-/// Appends what is wrong with `value` under `pointer`.
+/// Validates a row, without its id, as an insert would. Fills in defaults and converts timestamps.
+///
+/// # Errors
+/// The invalid fields, located by JSON pointers.
+pub fn validate_row(table: &Table, row: &mut Map<String, Value>) -> Result<(), Vec<FieldError>> {
+    let mut errors = Errors::default();
+    normalize_fields(&table.fields, row);
+    check_fields(&table.fields, row, "", &mut errors);
+    if errors.0.is_empty() {
+        Ok(())
+    } else {
+        Err(errors.0)
+    }
+}
+
+/// Whether a value has the type, without conversion.
+pub(crate) fn fits(ty: &FieldType, value: &Value) -> bool {
+    let mut errors = Errors::default();
+    check(ty, value, "", &mut errors);
+    errors.0.is_empty()
+}
+
+/// Reports the errors of the member that comes closest, such as the record with the right tag.
+fn check_union(
+    ty: &FieldType,
+    members: &[FieldType],
+    value: &Value,
+    pointer: &str,
+    errors: &mut Errors,
+) {
+    if members.iter().any(|member| fits(member, value)) {
+        return;
+    }
+    let attempts = members.iter().map(|member| {
+        let (mut copy, mut found) = (value.clone(), Errors::default());
+        normalize(member, &mut copy);
+        check(member, &copy, pointer, &mut found);
+        found.0
+    });
+    let nested = |found: &Vec<FieldError>| found.first().is_some_and(|e| e.pointer != pointer);
+    match attempts.filter(nested).min_by_key(Vec::len) {
+        Some(closest) => closest
+            .into_iter()
+            .for_each(|e| errors.add(&e.pointer, e.detail)),
+        None => errors.add(pointer, format!("must be {}", name(ty))),
+    }
+}
+
+/// Appends the errors of a [normalized](normalize()) value, located under `pointer`.
 pub(crate) fn check(ty: &FieldType, value: &Value, pointer: &str, errors: &mut Errors) {
     match (ty, value) {
         (FieldType::Optional { .. }, Value::Null) => {}
-        (FieldType::Optional { inner }, _) => check(inner, value, pointer, errors),
+        (FieldType::Optional { inner } | FieldType::Default { inner, .. }, _) => {
+            check(inner, value, pointer, errors);
+        }
+        (FieldType::Union { members }, _) => check_union(ty, members, value, pointer, errors),
         (FieldType::Json, _) => {}
         (FieldType::Bool, Value::Bool(_)) => {}
         (FieldType::Number, Value::Number(_)) => {}
@@ -107,6 +164,23 @@ pub(crate) fn name(ty: &FieldType) -> String {
         FieldType::List { item, .. } => format!("an array (each item {})", name(item)),
         FieldType::Record { .. } => "an object".into(),
         FieldType::Optional { inner } => format!("{} or absent", name(inner)),
+        FieldType::Default { inner, value } => format!("{} (default {value})", name(inner)),
+        FieldType::Union { members } => {
+            let mut names: Vec<String> = members.iter().map(name).collect();
+            names.dedup();
+            names.join(" or ")
+        }
+    }
+}
+
+/// Whether `sum` accepts a field of this type.
+pub(crate) fn is_numeric(ty: &FieldType) -> bool {
+    match ty.required() {
+        FieldType::Union { members } => members.iter().all(is_numeric),
+        ty => matches!(
+            ty,
+            FieldType::Int { .. } | FieldType::Number | FieldType::Time
+        ),
     }
 }
 

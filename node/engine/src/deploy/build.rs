@@ -4,12 +4,17 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use flower_api::{Revision, manifest::FieldType, staging::StageState};
+use flower_api::{
+    Revision,
+    manifest::{FieldType, Index},
+    staging::StageState,
+};
 use serde::{Deserialize, Serialize};
 
 use super::{Deployment, record::damaged, walk::Stretch};
 use crate::{
     data::{
+        index::StoredIndex,
         key::{Space, meta},
         record::Row,
         types::{self, Errors},
@@ -20,13 +25,28 @@ use crate::{
 };
 
 /// An index that the deployment adds to a table.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct NewIndex {
     pub table: String,
     /// Its stored name.
     pub physical: String,
-    pub on: Vec<String>,
+    #[serde(flatten)]
+    pub declared: Index,
+    /// The fields that it uses and that have defaults.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub defaults: Vec<(String, FieldType)>,
+}
+
+impl NewIndex {
+    pub fn stored(&self) -> StoredIndex<'_> {
+        StoredIndex {
+            table: &self.table,
+            physical: &self.physical,
+            declared: &self.declared,
+            fields: &self.defaults,
+        }
+    }
 }
 
 /// Characters of what is wrong with a row that are told.

@@ -5,7 +5,7 @@ use flower_api::access::Allow;
 use flower_api::manifest::{Derived, FieldType, Function, Manifest, Materialize};
 use serde::Serialize;
 
-use super::diff::{Change, declaration, diff, widens};
+use super::diff::{Change, declaration, diff, input_type, widens};
 use crate::jobs::schema::{self, is_hidden, label};
 
 /// What a difference asks of whoever deploys.
@@ -144,7 +144,8 @@ fn of_function(name: &str, old: &Function, new: &Function, out: &mut Vec<Differe
             ),
         );
     }
-    if !fits(old.args.as_ref(), new.args.as_ref()) {
+    let [accepted, accepts] = [old, new].map(|function| function.args.as_ref().map(input_type));
+    if !fits(accepted.as_ref(), accepts.as_ref()) {
         breaks.push("rejects arguments that it accepted before".to_owned());
     }
     if !fits(new.returns.as_ref(), old.returns.as_ref()) {

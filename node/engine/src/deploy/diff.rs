@@ -32,7 +32,7 @@ pub(super) enum Change {
     Code(String),
 }
 
-/// Whether every value of `old` is one of `new`.
+/// Whether every stored or returned value of `old` is valid as `new`.
 pub(super) fn widens(old: &FieldType, new: &FieldType) -> bool {
     use FieldType as T;
     let at_most = |old: &Option<u64>, new: &Option<u64>| match (old, new) {
@@ -43,7 +43,10 @@ pub(super) fn widens(old: &FieldType, new: &FieldType) -> bool {
     match (old, new) {
         (old, new) if old == new => true,
         (T::Optional { inner: old }, T::Optional { inner: new }) => widens(old, new),
-        (old, T::Optional { inner }) => widens(old, inner),
+        (T::Default { inner, .. }, new) => widens(inner, new),
+        (old, T::Optional { inner } | T::Default { inner, .. }) => widens(old, inner),
+        (T::Union { members }, new) => members.iter().all(|old| widens(old, new)),
+        (old, T::Union { members }) => members.iter().any(|new| widens(old, new)),
         (T::Text { max: old }, T::Text { max: new }) => at_most(old, new),
         (T::OneOf { .. }, T::Text { max: None }) => true,
         (T::OneOf { values: old }, T::OneOf { values: new }) => {
@@ -73,14 +76,53 @@ pub(super) fn widens(old: &FieldType, new: &FieldType) -> bool {
     }
 }
 
+/// The type as a caller sees it: a value with a default may be left out.
+pub(super) fn input_type(ty: &FieldType) -> FieldType {
+    use FieldType as T;
+    let boxed = |ty| Box::new(input_type(ty));
+    match ty {
+        T::Optional { inner } | T::Default { inner, .. } => T::Optional {
+            inner: boxed(inner),
+        },
+        T::List { item, max } => T::List {
+            item: boxed(item),
+            max: *max,
+        },
+        T::Union { members } => T::Union {
+            members: members.iter().map(input_type).collect(),
+        },
+        T::Record { fields } => T::Record {
+            fields: fields
+                .iter()
+                .map(|(name, ty)| (name.clone(), input_type(ty)))
+                .collect(),
+        },
+        _ => ty.clone(),
+    }
+}
+
+/// The type that existing rows must have in a field. Reads supply a default, so rows may lack the
+/// field, unless the default changes: that would silently change those rows.
+pub(super) fn stored_type(old: Option<&FieldType>, new: &FieldType) -> FieldType {
+    match (old.and_then(FieldType::default_value), new) {
+        (Some(before), FieldType::Default { inner, value }) if before != value => (**inner).clone(),
+        (_, FieldType::Default { inner, .. }) => FieldType::Optional {
+            inner: inner.clone(),
+        },
+        _ => new.clone(),
+    }
+}
+
+/// The fields with defaults that an index sorts by or sums.
+pub(super) fn defaults_of(table: &Table, index: &Index) -> Vec<(String, FieldType)> {
+    let used = index.on.iter().chain(&index.sum);
+    let field = |name: &String| Some((name.clone(), table.field(name)?.clone()));
+    used.filter_map(field)
+        .filter(|(_, ty)| ty.default_value().is_some())
+        .collect()
+}
+
 fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
-    let find = |table: &Table, field: &str| {
-        table
-            .fields
-            .iter()
-            .find(|(f, _)| f == field)
-            .map(|(_, ty)| ty.clone())
-    };
     let mut add = |fits: bool, what: String| {
         let table = name.to_owned();
         out.push(match fits {
@@ -89,15 +131,20 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
         });
     };
     for (field, ty) in &new.fields {
-        match find(old, field) {
+        match old.field(field) {
             None if matches!(ty, FieldType::Optional { .. }) => {
                 add(true, format!("adds the optional field '{field}'"));
             }
+            None if ty.default_value().is_some() => {
+                add(true, format!("adds the field '{field}' with a default"))
+            }
             None => add(false, format!("adds the required field '{field}'")),
-            Some(before) if before == *ty => {}
-            Some(before) if widens(&before, ty) => add(true, format!("widens '{field}'")),
+            Some(before) if before == ty => {}
+            Some(before) if widens(&stored_type(None, before), &stored_type(Some(before), ty)) => {
+                add(true, format!("widens '{field}'"));
+            }
             Some(before) => {
-                let (before, after) = (types::name(&before), types::name(ty));
+                let (before, after) = (types::name(before), types::name(ty));
                 let what = if before == after {
                     format!("narrows '{field}' ({after})")
                 } else {
@@ -107,26 +154,33 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
             }
         }
     }
-    for (field, _) in old.fields.iter().filter(|(f, _)| find(new, f).is_none()) {
+    for (field, _) in old.fields.iter().filter(|(f, _)| new.field(f).is_none()) {
         add(false, format!("removes the field '{field}'"));
     }
 }
 
 fn indexes(name: &str, old: Option<&Table>, new: &Table, out: &mut Vec<Change>) {
     let table = name.to_owned();
-    let before = |index: &str| old.and_then(|old| old.indexes.get(index));
-    if let Some(old) = old {
-        for (index, declared) in &old.indexes {
-            if new.indexes.get(index) != Some(declared) {
-                let (table, index) = (table.clone(), index.clone());
-                out.push(Change::DropIndex { table, index });
-            }
+    // An index is rebuilt when a default changes, because older rows are indexed by it.
+    let definition = |table: &Table, index: &str| {
+        let declared = table.indexes.get(index)?;
+        let defaults = defaults_of(table, declared).into_iter();
+        let defaults: Vec<_> = defaults
+            .map(|(name, ty)| (name, ty.default_value().cloned()))
+            .collect();
+        Some((declared.clone(), defaults))
+    };
+    let changed =
+        |index: &str| old.and_then(|old| definition(old, index)) != definition(new, index);
+    for index in old.into_iter().flat_map(|old| old.indexes.keys()) {
+        if changed(index) {
+            let (table, index) = (table.clone(), index.clone());
+            out.push(Change::DropIndex { table, index });
         }
     }
     for (index, declared) in &new.indexes {
-        if before(index) != Some(declared) {
-            let Index { on } = declared.clone();
-            let (table, index) = (table.clone(), index.clone());
+        if changed(index) {
+            let (table, index, on) = (table.clone(), index.clone(), declared.on.clone());
             out.push(Change::AddIndex { table, index, on });
         }
     }

@@ -13,12 +13,12 @@ use flower_api::{
 use super::{
     Deployment,
     build::{self, Build, FailedBuild, NewIndex, Step},
+    fill::{FillError, Filler},
     plan, record as stored, walk,
 };
 use crate::{
     data::{
         key::{Space, meta},
-        record,
         view::{Overlay, Patch, PatchBuilder, View},
     },
     error::{CallError, ViewError},
@@ -225,8 +225,8 @@ fn failed(
     })
 }
 
-/// Writes entries of new indexes for the next rows. The inner error is for people: a row has
-/// no entry, or does not fit.
+/// Adds the next rows to the new indexes. The inner error explains why a row cannot be indexed
+/// or does not match the new schema.
 fn index(
     view: &dyn View,
     build: &mut Build,
@@ -234,30 +234,35 @@ fn index(
     rows: u64,
     revision: Revision,
 ) -> Result<Result<(), String>, ViewError> {
-    let (mut left, mut bytes) = (rows, 0);
+    let (mut left, mut filler) = (rows, Filler::new(view, patch, None, revision));
     while let Some(Step::Indexes { table }) = build.steps.front().cloned() {
-        if left == 0 || bytes >= INDEX_BYTES {
+        if left == 0 || filler.bytes >= INDEX_BYTES {
             break;
         }
         let most = ROWS_AT_ONCE.min(usize::try_from(left).unwrap_or(ROWS_AT_ONCE));
-        let found = walk::rows(view, &table, &build.after(), most)?;
+        let mut found = walk::rows(view, &table, &build.after(), most)?;
+        let mut taken = found.found.len();
         let here: Vec<&NewIndex> = build.indexes.iter().filter(|i| i.table == table).collect();
         let fitting = build.fitting.iter().find(|fitting| fitting.table == table);
-        for (key, value) in &found.found {
+        for (at, (key, value)) in found.found.iter().enumerate() {
             let (id, row) = walk::row(&table, key, value)?;
             if let Some(why) = fitting.and_then(|fitting| fitting.misfit(&id, &row)) {
                 return Ok(Err(why));
             }
             for new in &here {
-                match record::index_key(&table, &new.physical, &new.on, &row, &id) {
-                    Ok(key) => {
-                        bytes += key.len();
-                        patch.put(Space::Index, key, record::value(revision, ""));
-                    }
-                    Err(why) => return Ok(Err(why)),
+                match filler.row(new.stored(), &id, None, Some(&row)) {
+                    Ok(()) => {}
+                    Err(FillError::Misfit(why)) => return Ok(Err(why)),
+                    Err(FillError::Storage(error)) => return Err(error),
                 }
             }
+            // A row with an indexed list can have many entries.
+            if filler.bytes >= INDEX_BYTES {
+                taken = at + 1;
+                break;
+            }
         }
+        found.truncate(taken);
         left = left.saturating_sub(build.walked(&found));
     }
     Ok(Ok(()))

@@ -8,14 +8,14 @@ use std::{
 
 use flower_api::{
     Revision,
-    manifest::{Manifest, Materialize},
+    manifest::{FieldType, Manifest, Materialize},
     staging::StageState,
 };
 
 use super::{
     DeployError, Deployment, PlannedDeployment,
     build::{self, Build, Fitting, NewIndex, Step},
-    diff::{Change, diff},
+    diff::{Change, defaults_of, diff, stored_type},
     history,
     record::{self as stored, Active},
     walk,
@@ -269,7 +269,7 @@ impl<'a> Planner<'a> {
                 // Its entries are left to the sweep; its name is never used again.
                 self.names.remove(&format!("{table}.{index}"));
             }
-            Change::AddIndex { table, index, on } => self.add_index(table, &index, on)?,
+            Change::AddIndex { table, index, on } => self.add_index(table, &index, &on)?,
         }
         Ok(())
     }
@@ -279,9 +279,24 @@ impl<'a> Planner<'a> {
             known.what = format!("{}, {what}", known.what);
             return;
         }
-        let declared = self.manifest.tables.get(&table);
+        let old = self
+            .before
+            .as_ref()
+            .and_then(|old| old.manifest.tables.get(&table));
+        let fields = self
+            .manifest
+            .tables
+            .get(&table)
+            .into_iter()
+            .flat_map(|new| &new.fields);
+        let stored = |(name, ty): &(String, FieldType)| {
+            (
+                name.clone(),
+                stored_type(old.and_then(|old| old.field(name)), ty),
+            )
+        };
         self.fitting.push(Fitting {
-            fields: declared.map_or_else(Vec::new, |declared| declared.fields.clone()),
+            fields: fields.map(stored).collect(),
             table,
             what,
         });
@@ -335,7 +350,7 @@ impl<'a> Planner<'a> {
         Ok(rows)
     }
 
-    fn add_index(&mut self, table: String, index: &str, on: Vec<String>) -> Result<(), ViewError> {
+    fn add_index(&mut self, table: String, index: &str, on: &[String]) -> Result<(), ViewError> {
         let physical = format!("{index}.{}", self.revision);
         self.names
             .insert(format!("{table}.{index}"), physical.clone());
@@ -347,10 +362,13 @@ impl<'a> Planner<'a> {
                 "adds index {table}.{index} on {what} ({about} rows)"
             ));
         }
+        let fields = &self.manifest.tables[&table];
+        let declared = fields.indexes[index].clone();
         self.indexes.push(NewIndex {
+            defaults: defaults_of(fields, &declared),
             table,
             physical,
-            on,
+            declared,
         });
         Ok(())
     }

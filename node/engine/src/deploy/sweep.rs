@@ -7,6 +7,7 @@ use super::{Deployment, build, record as stored, walk};
 use crate::{
     data::{
         codec,
+        index::totals_prefix,
         key::{Space, meta},
         range::ROW_TAIL,
         record,
@@ -41,6 +42,7 @@ impl Used {
                 for index in declared.indexes.keys() {
                     let stored = deployment.stored_index(table, index);
                     used.indexes.insert(record::index_prefix(table, stored));
+                    used.indexes.insert(totals_prefix(table, stored));
                 }
             }
             for (name, derived) in &deployment.manifest.derived {

@@ -35,6 +35,17 @@ pub(crate) struct Stretch {
     pub end: bool,
 }
 
+impl Stretch {
+    /// Keeps the first `count` records, and leaves the others to the next batch.
+    pub fn truncate(&mut self, count: usize) {
+        if count < self.found.len() {
+            self.found.truncate(count);
+            self.last = self.found.last().map(|(key, _)| key.to_vec());
+            self.end = false;
+        }
+    }
+}
+
 /// The next keys that begin with `prefix`, after `after` unless that is empty: at most `most`
 /// that are wanted, and no more once `bytes` are read.
 pub(crate) fn stretch(

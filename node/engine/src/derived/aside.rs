@@ -15,7 +15,10 @@ use crate::{
         record::{self, Row},
         view::PatchBuilder,
     },
-    deploy::{self, Build},
+    deploy::{
+        self, Build,
+        fill::{FillError, Filler},
+    },
     limits::setting,
     txn::transaction::{Result, Transaction},
 };
@@ -89,20 +92,16 @@ impl Transaction {
         };
         let fitting = build.fitting.iter().find(|fitting| fitting.table == table);
         let mut misfit = fitting.zip(new).and_then(|(all, new)| all.misfit(id, new));
+        let (patch, reads) = (&mut self.aside.patch, Some(&mut self.reads));
+        let mut filler = Filler::new(&*self.view, patch, reads, self.stamp.revision);
         for index in build.indexes.iter().filter(|index| index.table == table) {
-            let key = |row: &Row| record::index_key(table, &index.physical, &index.on, row, id);
-            if let Some(Ok(key)) = old.map(key) {
-                self.aside.put(Space::Index, key, None);
-            }
-            match new.map(key) {
-                Some(Ok(key)) => {
-                    let value = record::value(self.stamp.revision, "");
-                    self.aside.put(Space::Index, key, Some(value));
-                }
-                Some(Err(why)) => misfit = Some(why),
-                None => {}
+            match filler.row(index.stored(), id, old, new) {
+                Ok(()) => {}
+                Err(FillError::Misfit(why)) => misfit = Some(why),
+                Err(FillError::Storage(error)) => return Err(error.into()),
             }
         }
+        self.aside.bytes += filler.bytes as u64;
         let key = [table.as_bytes(), b"\0", id.as_bytes()].concat();
         match misfit {
             Some(why) => self.aside.misfits.insert(key.clone(), why),

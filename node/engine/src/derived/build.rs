@@ -25,7 +25,10 @@ use crate::{
     deploy::{self, Build, Deployment, PageTask, walk},
     limits::{Cost, Limits},
     problem,
-    txn::transaction::{Result, Transaction, damaged},
+    txn::{
+        indexes,
+        transaction::{Result, Transaction, damaged},
+    },
 };
 
 /// Rows of a page; fewer when other shares are used up before.
@@ -320,8 +323,14 @@ impl Transaction {
         if record::same(old.as_ref(), new.as_ref()) {
             return Ok(());
         }
-        let entries = self.index_changes(&table, declared, &id, old.as_ref(), new.as_ref())?;
-        self.row_changed(&table, &id, &entries);
+        let changes = indexes::changes(
+            &deployment,
+            (&table, declared),
+            &id,
+            old.as_ref(),
+            new.as_ref(),
+        )?;
+        self.row_changed(&table, &id, &changes);
         if old.is_some() != new.is_some() {
             self.row_roots(&table, &id, new.is_some())?;
         }

@@ -94,7 +94,8 @@ impl CellId {
     /// What is wrong with the key, for the application's author.
     pub fn new(name: &str, declared: &Derived, key: &str) -> Result<Self, String> {
         let wrong = |why: String| format!("{name}: invalid key: {why}");
-        let object = plain::object(key).map_err(|e| wrong(e.to_string()))?;
+        let mut object = plain::object(key).map_err(|e| wrong(e.to_string()))?;
+        types::normalize_fields(&declared.key, &mut object);
         let mut errors = Errors::default();
         types::check_fields(&declared.key, &object, "", &mut errors);
         if !errors.0.is_empty() {

@@ -273,6 +273,9 @@ impl Transaction {
             Ended::Undefined if matches!(declared.value, FieldType::Optional { .. }) => {
                 return Outcome::value("null");
             }
+            Ended::Undefined if declared.value.default_value().is_some() => {
+                ("null", self.limits.record_bytes)
+            }
             Ended::Undefined => {
                 let why = format!("must be {}, not undefined", types::name(&declared.value));
                 return unfit(why);
@@ -298,16 +301,18 @@ impl Transaction {
                 "{name}: its value has {bytes} bytes; the limit is {most} ({setting})"
             ));
         }
-        let value = match plain::value(json) {
+        let mut value = match plain::value(json) {
             Ok(value) => value,
             Err(error) => return unfit(error.to_string()),
         };
         let mut errors = Errors::default();
+        let converted = types::normalize(&declared.value, &mut value);
         types::check(&declared.value, &value, "", &mut errors);
-        if errors.0.is_empty() {
-            return Outcome::value(json);
+        match (errors.0.is_empty(), converted) {
+            (true, false) => Outcome::value(json),
+            (true, true) => Outcome::value(&value.to_string()),
+            (false, _) => unfit(errors.text()),
         }
-        unfit(errors.text())
     }
 
     fn judge_thrown(&self, json: &str) -> Outcome {

@@ -4,37 +4,35 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    cell::CellId,
-    spans,
-    target::{self, IndexName},
-};
+use super::{cell::CellId, spans, target};
 use crate::{
     data::{key::Space, range::KeyRange, view::Direction},
     deploy::is_planted,
-    txn::transaction::{Result, Transaction},
+    txn::{
+        indexes::IndexChange,
+        transaction::{Result, Transaction},
+    },
 };
 
 /// By what begins the keys of readers: what of the changed entries' keys follows it.
 type Stretches = BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>;
 
 impl Transaction {
-    /// Notes what the write of a row changes for derived values. `entries` are the keys of
-    /// index entries that come or go.
-    pub(crate) fn row_changed(
-        &mut self,
-        table: &str,
-        id: &str,
-        entries: &[(IndexName, Vec<u8>, bool)],
-    ) {
+    /// Records a changed row and its index entries, whose readers are marked later.
+    pub(crate) fn row_changed(&mut self, table: &str, id: &str, changes: &[IndexChange]) {
         self.graph.memo.clear();
         self.graph.clean.clear();
         let row = (table.to_owned(), id.to_owned());
         self.graph.changed_rows.insert(row);
-        for (name, key, _) in entries {
-            let entry = (name.clone(), key.clone());
-            if self.graph.changed_entries.insert(entry) {
-                self.graph.changed_bytes += key.len() as u64;
+        for change in changes {
+            for key in change.affected() {
+                if self
+                    .graph
+                    .changed_entries
+                    .insert((change.name(), key.clone()))
+                {
+                    self.graph.changed_bytes += key.len() as u64;
+                }
             }
         }
     }

@@ -106,12 +106,12 @@ impl Store<'_> {
 
     /// Adds a job. If its key is in use, a timer is replaced and a message is dropped.
     fn add(&mut self, payload: Value, options: &Options) -> Result<String> {
-        let payload = if payload.is_null() {
+        let mut payload = if payload.is_null() {
             json!({})
         } else {
             payload
         };
-        self.check_payload(&payload)?;
+        self.check_payload(&mut payload)?;
         let due_at = options.due(self.now)?.or(Some(self.now));
         let key = options.get("key").map(key).transpose()?;
         if let Some(key) = key
@@ -131,10 +131,11 @@ impl Store<'_> {
         })
     }
 
-    fn check_payload(&self, payload: &Value) -> Result<()> {
+    fn check_payload(&self, payload: &mut Value) -> Result<()> {
         let mut errors = Errors::default();
         let fields = &declared(&self.tx.deployment, &self.table)?.fields;
         if let Some((_, ty)) = fields.iter().find(|(name, _)| name == "payload") {
+            types::normalize(ty, payload);
             types::check(ty, payload, "", &mut errors);
         }
         if depth(payload) > MAX_PAYLOAD_DEPTH {

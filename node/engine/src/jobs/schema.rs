@@ -72,6 +72,7 @@ fn table(payload: FieldType) -> Table {
             name.to_owned(),
             Index {
                 on: vec![on.to_owned()],
+                ..Index::default()
             },
         )
     };

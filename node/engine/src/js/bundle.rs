@@ -10,6 +10,7 @@ use flower_api::{
 use serde::Deserialize;
 
 use super::BundleError;
+use crate::data::types;
 
 /// Names that a table or index cannot have, because `db` has them.
 const TAKEN: [&str; 11] = [
@@ -219,18 +220,45 @@ fn check_index(
                 ));
             }
             None => problems.push(format!("{at}: table {name} has no field '{field}'")),
-            Some((_, ty)) if !indexable(ty) => problems.push(format!(
-                "{at}: '{field}' cannot be indexed, because lists, records and JSON are not sortable"
+            Some((_, ty)) if !indexable(items_of(ty)) => problems.push(format!(
+                "{at}: '{field}' cannot be indexed, because records, JSON and nested lists are not sortable"
             )),
             Some(_) => {}
         }
     }
+    if table.lists_in(declared) > 1 {
+        problems.push(format!(
+            "{at} names several lists; an index can have only one"
+        ));
+    }
+    if declared.sum.len() > limits::INDEX_FIELDS {
+        problems.push(format!(
+            "{at} can sum at most {} fields",
+            limits::INDEX_FIELDS
+        ));
+    }
+    for field in &declared.sum {
+        if !table.field(field).is_some_and(types::is_numeric) {
+            problems.push(format!(
+                "{at}: cannot sum '{}', which is not a numeric field of {name}",
+                cut(field)
+            ));
+        }
+    }
 }
 
-/// Whether values of a type have a place in an index.
+/// The type of a list's items, or the type itself if it is not a list.
+fn items_of(ty: &FieldType) -> &FieldType {
+    match ty.required() {
+        FieldType::List { item, .. } => item,
+        ty => ty,
+    }
+}
+
+/// Whether the values of a type can be sorted.
 fn indexable(ty: &FieldType) -> bool {
-    match ty {
-        FieldType::Optional { inner } => indexable(inner),
+    match ty.required() {
+        FieldType::Union { members } => members.iter().all(indexable),
         FieldType::Json | FieldType::List { .. } | FieldType::Record { .. } => false,
         _ => true,
     }
@@ -350,6 +378,19 @@ fn check_type(
             problems.push(format!("{at}: t.oneOf() requires at least one string"));
         }
         FieldType::Optional { inner } => check_type(manifest, at, inner, below, problems),
+        FieldType::Union { members } => {
+            for member in members {
+                check_type(manifest, at, member, below, problems);
+            }
+        }
+        FieldType::Default { inner, value } => {
+            check_type(manifest, at, inner, below, problems);
+            let mut errors = types::Errors::default();
+            types::check(inner, value, "", &mut errors);
+            if !errors.0.is_empty() {
+                problems.push(format!("{at}: invalid default: {}", errors.text()));
+            }
+        }
         FieldType::List { item, .. } => {
             check_type(manifest, &format!("{at}[]"), item, below, problems);
         }

@@ -1,6 +1,8 @@
 //! Around an evaluation: finding the function, checking arguments and result, and turning
 //! what a handler threw into what the caller sees. Runs no JavaScript.
 
+use std::borrow::Cow;
+
 use flower_api::{
     limits::RECEIPT_RESULT_BYTES,
     manifest::{Function, FunctionKind, Manifest},
@@ -22,10 +24,13 @@ use crate::{
     txn::cursor::BAD_CURSOR,
 };
 
-use super::{engine::Outcome, integers, names};
+use super::{builtin, engine::Outcome, integers, names};
 
 /// Characters of a thrown error that are kept.
 const LOG_CHARS: usize = 4_000;
+
+/// The name of the error that a violation of a unique index throws.
+pub(super) const UNIQUE_ERROR: &str = "UniqueError";
 
 fn kind_name(kind: FunctionKind) -> &'static str {
     match kind {
@@ -34,14 +39,19 @@ fn kind_name(kind: FunctionKind) -> &'static str {
     }
 }
 
-/// The function that is called.
+/// The declaration of a built-in or application function.
+pub(super) fn declaration<'a>(manifest: &'a Manifest, name: &str) -> Option<&'a Function> {
+    builtin::find(name).or_else(|| manifest.functions.get(name))
+}
+
+/// The function to call, which must be of the given kind.
 pub(super) fn find<'a>(
     manifest: &'a Manifest,
     kind: FunctionKind,
     name: &str,
 ) -> Result<&'a Function, CallError> {
     let shown: String = name.chars().take(64).collect();
-    let detail = match manifest.functions.get(name) {
+    let detail = match declaration(manifest, name) {
         Some(function) if function.kind == kind => return Ok(function),
         Some(function) => {
             let (is, asked) = (kind_name(function.kind), kind_name(kind));
@@ -69,13 +79,13 @@ pub(super) fn find<'a>(
     )))
 }
 
-/// Checks the size, form and types of arguments.
-pub(super) fn check_args(
+/// Validates arguments, and returns them with defaults filled in and timestamps converted.
+pub(super) fn check_args<'a>(
     name: &str,
     function: &Function,
-    args: &str,
+    args: &'a str,
     limits: &Limits,
-) -> Result<(), CallError> {
+) -> Result<Cow<'a, str>, CallError> {
     let bytes = args.len() as u64;
     if bytes > limits.args_bytes {
         let what = format!("the argument object of {name}");
@@ -87,7 +97,7 @@ pub(super) fn check_args(
         ));
     }
     let refused = |detail: String| CallError::Refused(problem::invalid_args(detail));
-    let value = plain::arguments(args).map_err(|e| {
+    let mut value = plain::arguments(args).map_err(|e| {
         refused(format!(
             "could not parse the arguments of {name} as JSON: {e}"
         ))
@@ -102,7 +112,9 @@ pub(super) fn check_args(
         return Err(refused(format!("the arguments of {name}: {why}")));
     }
     let mut errors = Errors::default();
+    let mut converted = false;
     if let Some(declared) = &function.args {
+        converted = types::normalize(declared, &mut value);
         types::check(declared, &value, "", &mut errors);
     }
     if errors.0.is_empty()
@@ -114,7 +126,11 @@ pub(super) fn check_args(
         );
     }
     if errors.0.is_empty() {
-        return Ok(());
+        return Ok(if converted {
+            value.to_string().into()
+        } else {
+            args.into()
+        });
     }
     let detail = format!("invalid arguments for {name}: {}", errors.text());
     let mut problem = problem::invalid_args(detail);
@@ -184,11 +200,12 @@ fn checked_result(
     let Some(declared) = &function.returns else {
         return Ok(json);
     };
-    let value = plain::value(&json).map_err(|e| broken(name, e.to_string()))?;
+    let mut value = plain::value(&json).map_err(|e| broken(name, e.to_string()))?;
+    let converted = types::normalize(declared, &mut value);
     let mut errors = Errors::default();
     types::check(declared, &value, "", &mut errors);
     if errors.0.is_empty() {
-        return Ok(json);
+        return Ok(if converted { value.to_string() } else { json });
     }
     let why = format!(
         "the result does not match the declared type: {}",
@@ -230,6 +247,9 @@ fn error(name: &str, json: &str, bad_cursor: bool) -> Failure {
     let thrown: ThrownError = serde_json::from_str(&record::whole(json)).unwrap_or_default();
     if bad_cursor && thrown.message == BAD_CURSOR {
         return CallError::Refused(problem::invalid_args(BAD_CURSOR)).into();
+    }
+    if thrown.name == UNIQUE_ERROR {
+        return problem::unique_violation(thrown.message).into();
     }
     if let Some(over) = derived_limit(&thrown) {
         return over.into();

@@ -4,7 +4,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use rquickjs::{Ctx, Error, Exception, Function, Object};
+use rquickjs::{Ctx, Error, Exception, Function, Object, object::Property};
 
 use crate::{
     derived::{Ended, Step},
@@ -15,7 +15,7 @@ use crate::{
     },
 };
 
-use super::{callee, meter::Meter};
+use super::{callee, calls::UNIQUE_ERROR, meter::Meter};
 
 /// Lines that one call may log.
 const MOST_LINES: u32 = 100;
@@ -58,6 +58,7 @@ fn with<T>(
     }
     act(&mut running.transaction).map_err(|error| match error {
         DbError::Wrong(why) => Exception::throw_type(ctx, &why),
+        DbError::Duplicate(why) => unique_error(ctx, &why).unwrap_or_else(|error| error),
         DbError::BadCursor => {
             running.bad_cursor = true;
             Exception::throw_range(ctx, BAD_CURSOR)
@@ -68,6 +69,16 @@ fn with<T>(
             Exception::throw_internal(ctx, &text)
         }
     })
+}
+
+/// Throws a `UniqueError`.
+fn unique_error(ctx: &Ctx<'_>, message: &str) -> Result<Error, Error> {
+    let error = Exception::from_message(ctx.clone(), message)?;
+    error.prop(
+        "name",
+        Property::from(UNIQUE_ERROR).writable().configurable(),
+    )?;
+    Ok(error.throw())
 }
 
 /// JavaScript's numbers, where -1 stands for no limit.
@@ -95,6 +106,7 @@ pub(super) fn functions<'js>(
     let host = Object::new(ctx.clone())?;
     rows(ctx, slot, &host)?;
     ranges(ctx, slot, &host)?;
+    pages(ctx, slot, &host)?;
     derived(ctx, slot, meter, &host)?;
     acts!(
         host,
@@ -217,6 +229,25 @@ fn ranges<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Er
         "sum",
         |db, table: String, index: String, range: String, desc: bool, most: f64, field: String| {
             db.sum(&wanted(&table, &index, &range, desc, most), &field)
+        }
+    );
+    Ok(())
+}
+
+fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Error> {
+    acts!(
+        host,
+        ctx,
+        slot,
+        "between",
+        |db,
+         table: String,
+         index: String,
+         range: String,
+         desc: bool,
+         after: String,
+         end: String| {
+            db.between(&wanted(&table, &index, &range, desc, -1.0), &after, &end)
         }
     );
     let slot = Rc::clone(slot);

@@ -180,12 +180,12 @@ impl Isolate {
         self.forget_failure();
         let deployment = Arc::clone(&self.deployment);
         let caller = std::mem::take(&mut self.caller);
-        if let Some(problem) = caller.denial(name, deployment.manifest.functions.get(name)) {
+        if let Some(problem) = caller.denial(name, calls::declaration(&deployment.manifest, name)) {
             return Err(CallError::Refused(problem));
         }
         let function = calls::find(&deployment.manifest, kind, name)?;
         let args = if args.is_empty() { "{}" } else { args };
-        calls::check_args(name, function, args, &self.limits)?;
+        let args = &*calls::check_args(name, function, args, &self.limits)?;
         let writable = kind == FunctionKind::Mutation;
         let mut transaction = self.begin(view, stamp, deadline, writable);
         transaction.caller = caller;
@@ -436,7 +436,7 @@ pub(crate) struct Texts {
 fn unbuilt(error: DbError) -> CallError {
     let why = match error {
         DbError::Stop(error) => return *error,
-        DbError::Wrong(why) => why,
+        DbError::Wrong(why) | DbError::Duplicate(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     };
     CallError::Refused(problem::internal(format!("derived values: {why}")))

@@ -1,6 +1,7 @@
 //! The JavaScript host: loads a bundle, learns its manifest, evaluates its functions over a
 //! view under limits. Holds no state of the application and has no clock.
 
+mod builtin;
 mod bundle;
 mod callee;
 mod calls;

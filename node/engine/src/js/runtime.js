@@ -24,7 +24,7 @@
 
   // --- unsupported arguments, which would otherwise be ignored --------------------------------
 
-  const FILTER = "no arguments; filter with an index range, or with .all().filter(…)";
+  const FILTER = "no arguments; filter with an index range, or with .filter(…)";
 
   function noExtra(extra, method, takes) {
     if (extra !== undefined) throw new TypeError(`${method}() takes ${takes}`);
@@ -64,7 +64,7 @@
     }
     for (const key of keysOf(options)) {
       const value = options[key];
-      if (key === "cursor" || key === "size" || key === "rows" || value === undefined) continue;
+      if (key === "cursor" || key === "endCursor" || key === "size" || key === "rows" || value === undefined) continue;
       if ((key === "limit" || key === "pageSize") && value === options.size) continue;
       const paging = OTHER_PAGING.includes(key) || (key === "limit" && options.size === undefined) ||
         (key === "after" && typeof value === "string" && !("cursor" in options));
@@ -112,6 +112,12 @@
     return n;
   }
 
+  function cursorText(cursor, name) {
+    if (cursor === undefined || cursor === null) return "";
+    if (typeof cursor === "string") return cursor;
+    throw new TypeError(`page({ ${name} }): the cursor must be the string returned with the previous page`);
+  }
+
   class Range {
     #table;
     #index;
@@ -120,13 +126,16 @@
     #limit;
     // Whether it goes over the values of a derived value, which then must be up to date.
     #values;
-    constructor(table, index, where, desc, limit, values) {
+    // The predicate of a filtered range.
+    #test;
+    constructor(table, index, where, desc, limit, values, test) {
       this.#table = table;
       this.#index = index;
       this.#where = where;
       this.#desc = desc;
       this.#limit = limit;
       this.#values = values;
+      this.#test = test;
       freeze(this);
     }
     #fresh() {
@@ -151,22 +160,34 @@
     desc(extra) {
       if (extra !== true) noExtra(extra, "desc", "no arguments; it reverses the order of the index");
       return new Range(
-        this.#table, this.#index, this.#where, !this.#desc, this.#limit, this.#values,
+        this.#table, this.#index, this.#where, !this.#desc, this.#limit, this.#values, this.#test,
       );
     }
     take(n, extra) {
       noExtra(extra, "take", "one argument");
       const least = this.#least(wholeNumber(n, "take(n)"));
-      return new Range(this.#table, this.#index, this.#where, this.#desc, least, this.#values);
+      return new Range(this.#table, this.#index, this.#where, this.#desc, least, this.#values, this.#test);
+    }
+    filter(predicate, extra) {
+      noExtra(extra, "filter", "one argument");
+      if (typeof predicate !== "function" || unfit(predicate) !== "") {
+        throw new TypeError("filter() takes a synchronous function of a row");
+      }
+      if (this.#limit >= 0) throw new TypeError("call filter() before take(), which limits the matching rows");
+      const before = this.#test;
+      const test = (row) => (before === undefined || before(row)) && predicate(row);
+      return new Range(this.#table, this.#index, this.#where, this.#desc, -1, this.#values, test);
     }
     first(extra) {
       noExtra(extra, "first", FILTER);
+      if (this.#test !== undefined) return this.take(1).all()[0] ?? null;
       this.#fresh();
       const row = host.first(this.#table, this.#index, this.#where, this.#desc, this.#limit);
       return row === "" ? null : fromText(row);
     }
     all(extra) {
       noExtra(extra, "all", FILTER);
+      if (this.#test !== undefined) return [...this];
       // The same as iterating, without the cost of a generator.
       const all = [];
       const cursor = this.#open(this.#limit);
@@ -182,6 +203,7 @@
     }
     count(extra) {
       noExtra(extra, "count", FILTER);
+      if (this.#test !== undefined) return this.sum(() => 1);
       this.#fresh();
       return host.count(this.#table, this.#index, this.#where, this.#limit);
     }
@@ -189,7 +211,10 @@
       if (extra !== 0) noExtra(extra, "sum", "one argument");
       if (typeof what === "string") {
         this.#fresh();
-        return host.sum(this.#table, this.#index, this.#where, this.#desc, this.#limit, what);
+        // For a filtered range, the node only validates the field.
+        const limit = this.#test === undefined ? this.#limit : 0;
+        const total = host.sum(this.#table, this.#index, this.#where, this.#desc, limit, what);
+        return this.#test === undefined ? total : this.sum((row) => row[what] ?? 0);
       }
       if (typeof what !== "function") throw new TypeError("sum() takes a field name or a function");
       let total = 0;
@@ -202,23 +227,45 @@
     page(options = {}, extra) {
       noExtra(extra, "page", "one argument: { cursor, size }");
       checkPageOptions(options);
-      const { cursor, size } = options;
-      if (cursor !== undefined && cursor !== null && typeof cursor !== "string") {
-        throw new TypeError("page({ cursor }): the cursor must be the string returned with the previous page");
-      }
-      const n = this.#least(wholeNumber(size ?? 50, "page({ size })"));
+      const cursor = cursorText(options.cursor, "cursor");
+      const end = cursorText(options.endCursor, "endCursor");
+      const size = this.#least(wholeNumber(options.size ?? 50, "page({ size })"));
       this.#fresh();
-      const text = host.page(this.#table, this.#index, this.#where, this.#desc, cursor ?? "", n);
-      return fromText(text);
+      if (end === "") return this.#test === undefined ? this.#page(cursor, size) : this.#filteredPage(cursor, size);
+      const rows = fromText(host.between(this.#table, this.#index, this.#where, this.#desc, cursor, end));
+      return deepFreeze({ rows: this.#test === undefined ? rows : rows.filter(this.#test), cursor: end });
     }
-    // Goes over what is there when it begins, whatever the loop writes.
+    #page(cursor, size) {
+      return fromText(host.page(this.#table, this.#index, this.#where, this.#desc, cursor, size));
+    }
+    #filteredPage(cursor, size) {
+      const rows = [];
+      while (size > 0 && cursor !== null) {
+        const chunk = this.#page(cursor, size - rows.length > CHUNK ? size - rows.length : CHUNK);
+        let read = 0;
+        for (; read < chunk.rows.length && rows.length < size; read++) {
+          if (this.#test(chunk.rows[read])) rows.push(chunk.rows[read]);
+        }
+        // A page that fills within a chunk needs the cursor of its last row.
+        cursor = (read < chunk.rows.length ? this.#page(cursor, read) : chunk).cursor;
+        if (rows.length === size) return deepFreeze({ rows, cursor });
+      }
+      return deepFreeze({ rows, cursor: null });
+    }
+    // Yields the rows that exist when the loop starts, whatever the loop writes.
     *[Symbol.iterator]() {
-      const cursor = this.#open(this.#limit);
+      const test = this.#test;
+      const cursor = this.#open(test === undefined ? this.#limit : -1);
       try {
-        for (let size = 8; ; size = Math.min(size * 8, CHUNK)) {
+        for (let size = 8, left = this.#limit; left !== 0; size = Math.min(size * 8, CHUNK)) {
           const rows = parse(host.next(cursor, size));
           if (rows.length === 0) return;
-          for (let i = 0; i < rows.length; i++) yield deepFreeze(rows[i]);
+          for (let i = 0; i < rows.length && left !== 0; i++) {
+            const row = deepFreeze(rows[i]);
+            if (test !== undefined && !test(row)) continue;
+            left--;
+            yield row;
+          }
         }
       } finally {
         host.close(cursor);
@@ -416,6 +463,32 @@
   }
 
   const handlers = Object.create(null);
+
+  // Handlers of the built-in functions, which builtin.rs declares.
+  function addTableFunctions(tables) {
+    const open = (db, table) => {
+      if (Object.hasOwn(tables, table)) return db[table];
+      throw makeFault("unknown-table", `the application has no table '${table}'; it has: ${keysOf(tables).join(", ")}`);
+    };
+    handlers["__tables.page"] = (db, { table, cursor, size, desc }) => {
+      const range = open(db, table).range();
+      return (desc ? range.desc() : range).page({ cursor, size });
+    };
+    handlers["__tables.write"] = (tx, { table, writes }) => {
+      const rows = open(tx, table);
+      return writes.map(({ op, id, row }, index) => {
+        try {
+          if (op === "insert") return rows.insert(row);
+          if (op === "replace") rows.replace(id, row);
+          else rows.delete(id);
+          return id;
+        } catch (error) {
+          throw makeFault("invalid-row", { message: String(error.message), data: { index } });
+        }
+      });
+    };
+  }
+
   const READERS = {
     query: "a query cannot write; declare a mutation",
     derived: "a derived value cannot write",
@@ -577,6 +650,7 @@
       for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
       const tables = parse(tablesText);
       const derived = parse(derivedText);
+      addTableFunctions(tables);
       databases = {
         query: database(tables, derived, "query"),
         mutation: database(tables, derived, "mutation"),

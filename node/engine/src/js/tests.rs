@@ -10,6 +10,7 @@ mod jobs;
 mod locale;
 mod memory;
 mod refused;
+mod schema;
 mod silent;
 
 use std::sync::Arc;

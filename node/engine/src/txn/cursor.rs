@@ -10,9 +10,12 @@ use serde_json::{Map, Value, json};
 
 use crate::{
     data::{
+        index::{StoredIndex, totals_prefix},
         key::Space,
         range::{self, IdTail, KeyRange, ROW_TAIL},
         record,
+        totals::Totals,
+        types,
         view::{Direction, scan_merged},
     },
     deploy::Deployment,
@@ -297,7 +300,7 @@ impl Transaction {
             _ => record::body(value).map(str::to_owned),
         };
         let body = body.ok_or_else(|| damaged(&cursor.table, &id))?;
-        Ok(record::with_id(&id, &body))
+        self.for_handler(&cursor.table, &id, body)
     }
 
     /// The next rows of a range, at most `most`; fewer when they are large, none at its end.
@@ -348,9 +351,59 @@ impl Transaction {
         Ok(())
     }
 
-    /// How many rows a range has; walks and charges each.
+    /// The maintained count and sum of `field`, if the range is a whole prefix of an index that has them.
+    fn totals(
+        &mut self,
+        wanted: &Wanted,
+        cursor: &Cursor,
+        field: Option<&str>,
+    ) -> Result<Option<(u64, f64)>> {
+        let deployment = Arc::clone(&self.deployment);
+        let Some(table) = deployment.manifest.tables.get(wanted.table) else {
+            return Ok(None);
+        };
+        let position = |index: &StoredIndex| match field {
+            Some(field) => index.declared.sum.iter().position(|summed| summed == field),
+            None => Some(0),
+        };
+        // An index without a list has one entry per row, so it also counts the whole table.
+        let covers = |index: &StoredIndex| match &cursor.source {
+            Source::Index(name) => name.physical == index.physical,
+            _ => wanted.range == "{}" && table.lists_in(index.declared) == 0,
+        };
+        let mut indexes = deployment
+            .indexes(wanted.table, table)
+            .filter(|index| index.declared.has_totals() && covers(index));
+        let Some((index, position)) = indexes.find_map(|index| Some((index, position(&index)?)))
+        else {
+            return Ok(None);
+        };
+        let fields = plain::object(wanted.range).unwrap_or_default();
+        if !index.has_totals(fields.len()) || fields.values().any(Value::is_object) {
+            return Ok(None);
+        }
+        let key = match (&cursor.source, &cursor.range.from) {
+            (Source::Index(_), Bound::Included(prefix)) => index.totals_key(prefix),
+            _ => totals_prefix(index.table, index.physical),
+        };
+        let totals = Totals::decode(self.read(Space::Index, &key)?)?;
+        let window = reads::window_of(cursor.space, &cursor.range);
+        if let Source::Index(name) = &cursor.source {
+            self.graph
+                .read_window(name, window.clone(), totals.count > 0);
+            self.reads.window(window);
+        }
+        Ok(Some((totals.count, totals.sum(position))))
+    }
+
+    /// The number of rows in a range. Without maintained totals, every entry is read and charged.
     pub fn count(&mut self, wanted: &Wanted) -> Result<u64> {
         let cursor = self.cursor(wanted)?;
+        if wanted.limit.is_none()
+            && let Some((count, _)) = self.totals(wanted, &cursor, None)?
+        {
+            return Ok(count);
+        }
         let mut count = 0;
         self.walk(&cursor, wanted.limit.unwrap_or(u64::MAX), &mut |_, _| {
             count += 1;
@@ -372,11 +425,16 @@ impl Transaction {
                 fields.iter().find(|(f, _)| f == field).map(|(_, ty)| ty)
             }
         };
-        if !ty.is_some_and(is_number) {
+        if !ty.is_some_and(types::is_numeric) {
             let why = format!("{}: '{field}' is not a numeric field", wanted.table);
             return Err(DbError::Wrong(why));
         }
         let mut cursor = self.cursor(wanted)?;
+        if wanted.limit.is_none()
+            && let Some((_, sum)) = self.totals(wanted, &cursor, Some(field))?
+        {
+            return Ok(sum);
+        }
         let mut sum = 0.0;
         loop {
             let rows = self.advance(&mut cursor, CHUNK_ROWS)?;
@@ -394,7 +452,7 @@ impl Transaction {
     pub fn page(&mut self, wanted: &Wanted, after: &str, size: u64) -> Result<String> {
         let mut cursor = self.cursor(wanted)?;
         if !after.is_empty() {
-            cursor.range = resumed(&self.deployment, &cursor, after)?;
+            cursor.pass(&position(&self.deployment, &cursor, after)?);
         }
         cursor.remaining = Some(size);
         let mut rows = Vec::new();
@@ -418,10 +476,31 @@ impl Transaction {
         let next = json!(next);
         Ok(format!("{{\"rows\":{},\"cursor\":{next}}}", list(&rows)))
     }
+
+    /// The rows after the cursor `after`, up to and including the position of `end`, as a JSON list.
+    pub fn between(&mut self, wanted: &Wanted, after: &str, end: &str) -> Result<String> {
+        let mut cursor = self.cursor(wanted)?;
+        let end = Bound::Included(position(&self.deployment, &cursor, end)?);
+        if !after.is_empty() {
+            cursor.pass(&position(&self.deployment, &cursor, after)?);
+        }
+        match cursor.direction {
+            Direction::Forward => cursor.range.to = end,
+            Direction::Backward => cursor.range.from = end,
+        }
+        let mut rows = Vec::new();
+        loop {
+            let mut more = self.advance(&mut cursor, CHUNK_ROWS)?;
+            if more.is_empty() {
+                return Ok(list(&rows));
+            }
+            rows.append(&mut more);
+        }
+    }
 }
 
-/// The rest of a range after the key that a client's cursor names.
-fn resumed(deployment: &Deployment, cursor: &Cursor, text: &str) -> Result<KeyRange> {
+/// The key that a client's cursor names. It must lie within the range.
+fn position(deployment: &Deployment, cursor: &Cursor, text: &str) -> Result<Vec<u8>> {
     let wrong = || DbError::BadCursor;
     let suffix = URL_SAFE_NO_PAD.decode(text).map_err(|_| wrong())?;
     let base = match (&cursor.range.from, &cursor.range.to) {
@@ -441,17 +520,7 @@ fn resumed(deployment: &Deployment, cursor: &Cursor, text: &str) -> Result<KeyRa
     {
         return Err(wrong());
     }
-    let mut rest = cursor.clone();
-    rest.pass(&key);
-    Ok(rest.range)
-}
-
-fn is_number(ty: &FieldType) -> bool {
-    match ty {
-        FieldType::Optional { inner } => is_number(inner),
-        FieldType::Int { .. } | FieldType::Number | FieldType::Time => true,
-        _ => false,
-    }
+    Ok(key)
 }
 
 fn list(rows: &[String]) -> String {

@@ -15,7 +15,7 @@ use crate::{
         view::{PatchBuilder, View},
     },
     deploy::{Deployment, is_planted},
-    derived::{Aside, Building, Graph, IndexName},
+    derived::{Aside, Building, Graph},
     error::{CallError, ViewError},
     limits::{Cost, Deadline, Limits, Stamp, setting},
     problem,
@@ -23,6 +23,7 @@ use crate::{
 
 use super::{
     cursor::Cursor,
+    indexes,
     moments::{Moment, Moments, NOW},
     reads::ReadSetBuilder,
 };
@@ -34,6 +35,8 @@ pub(crate) enum DbError {
     Stop(Box<CallError>),
     /// The handler did something wrong; it may catch this.
     Wrong(String),
+    /// A write violates a unique index. The handler may catch this.
+    Duplicate(String),
     /// A paging cursor that the client sent does not belong here.
     BadCursor,
 }
@@ -226,7 +229,17 @@ impl Transaction {
     pub fn get(&mut self, table: &str, id: &str) -> Result<Option<String>> {
         declared(&self.deployment, table)?;
         let body = self.row_body(NOW, table, id)?;
-        Ok(body.map(|body| record::with_id(id, &body)))
+        body.map(|body| self.for_handler(table, id, body))
+            .transpose()
+    }
+
+    /// A stored body as a handler sees it, with its id and defaults.
+    pub(super) fn for_handler(&self, table: &str, id: &str, body: String) -> Result<String> {
+        let body = record::with_defaults(declared(&self.deployment, table)?, body);
+        Ok(record::with_id(
+            id,
+            &body.ok_or_else(|| damaged(table, id))?,
+        ))
     }
 
     fn row(&mut self, table: &str, id: &str) -> Result<Option<Row>> {
@@ -245,7 +258,7 @@ impl Transaction {
     /// Inserts a row; answers its id.
     pub fn insert(&mut self, table: &str, json: &str) -> Result<String> {
         let deployment = self.writable(table)?;
-        let declared = declared(&deployment, table)?;
+        declared(&deployment, table)?;
         let row = self.parsed(table, json)?;
         if row.contains_key("id") {
             let why = format!("{table}.insert: ids are generated; leave 'id' out");
@@ -255,14 +268,14 @@ impl Transaction {
             DbError::Wrong(format!("{table}.insert: too many inserts in one call"))
         })?;
         self.minted += 1;
-        self.write(table, declared, &id, None, Some(row))?;
+        self.write(&deployment, table, &id, None, Some(row))?;
         Ok(id)
     }
 
     /// Changes fields of a row; those in `removed` become absent.
     pub fn patch(&mut self, table: &str, id: &str, json: &str, removed: &[String]) -> Result<()> {
         let deployment = self.writable(table)?;
-        let declared = declared(&deployment, table)?;
+        declared(&deployment, table)?;
         let changes = self.changes(table, id, json)?;
         let old = self.existing(table, id)?;
         let mut new = old.clone();
@@ -270,26 +283,26 @@ impl Transaction {
             new.remove(field);
         }
         new.extend(changes);
-        self.write(table, declared, id, Some(old), Some(new))
+        self.write(&deployment, table, id, Some(old), Some(new))
     }
 
     /// Replaces a row's fields.
     pub fn replace(&mut self, table: &str, id: &str, json: &str) -> Result<()> {
         let deployment = self.writable(table)?;
-        let declared = declared(&deployment, table)?;
+        declared(&deployment, table)?;
         let new = self.changes(table, id, json)?;
         let old = self.existing(table, id)?;
-        self.write(table, declared, id, Some(old), Some(new))
+        self.write(&deployment, table, id, Some(old), Some(new))
     }
 
     /// Deletes a row; answers whether there was one.
     pub fn delete(&mut self, table: &str, id: &str) -> Result<bool> {
         let deployment = self.writable(table)?;
-        let declared = declared(&deployment, table)?;
+        declared(&deployment, table)?;
         let Some(old) = self.row(table, id)? else {
             return Ok(false);
         };
-        self.write(table, declared, id, Some(old), None)?;
+        self.write(&deployment, table, id, Some(old), None)?;
         Ok(true)
     }
 
@@ -328,12 +341,13 @@ impl Transaction {
 
     fn write(
         &mut self,
+        deployment: &Deployment,
         table: &str,
-        declared: &Table,
         id: &str,
         old: Option<Row>,
         new: Option<Row>,
     ) -> Result<()> {
+        let declared = declared(deployment, table)?;
         self.cost.rows_written += 1;
         if self.cost.rows_written > self.limits.rows_written {
             let limit = self.limits.rows_written;
@@ -352,11 +366,18 @@ impl Transaction {
             }
             stored = Some(record::value(self.stamp.revision, &body));
         }
-        // All keys before the first write: a key that is too large must leave nothing half done.
-        let entries = self.index_changes(table, declared, id, old.as_ref(), new.as_ref())?;
+        // Errors that a handler can catch must come before the first write.
+        let changes = indexes::changes(
+            deployment,
+            (table, declared),
+            id,
+            old.as_ref(),
+            new.as_ref(),
+        )?;
+        let totals = self.check_indexes(&changes)?;
         if !self.deployment.manifest.derived.is_empty() {
             if !record::same(old.as_ref(), new.as_ref()) {
-                self.row_changed(table, id, &entries);
+                self.row_changed(table, id, &changes);
                 self.within_bytes(self.graph.changed_bytes)?;
             }
             if old.is_some() != new.is_some() {
@@ -364,38 +385,8 @@ impl Transaction {
             }
         }
         self.write_aside(table, id, old.as_ref(), new.as_ref())?;
-        for (_, key, present) in entries {
-            let value = present.then(|| record::value(self.stamp.revision, ""));
-            self.put_mark(Space::Index, key, value)?;
-        }
+        self.write_indexes(&changes, totals)?;
         self.put(Space::Data, record::row_key(table, id), stored)
-    }
-
-    /// Keys of index entries to delete (false) and to write (true).
-    pub(crate) fn index_changes(
-        &self,
-        table: &str,
-        declared: &Table,
-        id: &str,
-        old: Option<&Row>,
-        new: Option<&Row>,
-    ) -> Result<Vec<(IndexName, Vec<u8>, bool)>> {
-        let mut out = Vec::new();
-        for (name, index) in &declared.indexes {
-            let physical = self.deployment.stored_index(table, name);
-            let key = |row: &Row| record::index_key(table, physical, &index.on, row, id);
-            let (before, after) = (old.map(key).transpose()?, new.map(key).transpose()?);
-            if before != after {
-                let name = IndexName {
-                    table: table.to_owned(),
-                    physical: physical.to_owned(),
-                    fields: index.on.len(),
-                };
-                out.extend(before.map(|key| (name.clone(), key, false)));
-                out.extend(after.map(|key| (name, key, true)));
-            }
-        }
-        Ok(out)
     }
 
     /// Takes back what this call wrote under a key.

@@ -69,6 +69,9 @@ pub struct App {
     pub derived: Vec<Derived>,
 }
 
+/// Index options, used in turn.
+const TOTALS: [&str; 3] = ["sum: [\"w\"]", "", "count: true"];
+
 const INDEXES: [&[&str]; 8] = [
     &["g"],
     &["w"],
@@ -251,7 +254,9 @@ impl App {
         let mut out = String::new();
         for (at, table) in self.tables.iter().enumerate() {
             let named = table.indexes.iter().enumerate();
-            let indexes: Vec<String> = named.map(|(i, on)| format!("i{i}: {on:?}")).collect();
+            let indexes: Vec<String> = named
+                .map(|(i, on)| format!("i{i}: {{ on: {on:?}, {} }}", TOTALS[(at + i) % 3]))
+                .collect();
             let (to, indexes) = (table.refers, indexes.join(", "));
             let _ = writeln!(
                 out,

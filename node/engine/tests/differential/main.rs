@@ -11,6 +11,7 @@ mod case;
 mod deployments;
 mod reference;
 mod rng;
+mod schema;
 mod shrink;
 mod steps;
 mod stored;
@@ -241,4 +242,14 @@ fn each_planted_fault_is_found() {
         ));
         println!("{planted:?}: {}", why.lines().next().unwrap_or_default());
     }
+}
+
+#[test]
+fn unique_list_and_totalled_indexes_match_the_reference() {
+    let thread = std::thread::Builder::new().stack_size(STACK);
+    thread
+        .spawn(|| (1..=6).for_each(schema::play_seed))
+        .unwrap()
+        .join()
+        .unwrap();
 }

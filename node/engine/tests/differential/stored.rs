@@ -226,6 +226,10 @@ impl Found {
         let (name, rest) = cut(in_partition(key));
         let (index, rest) = cut(rest);
         let index = plain(index);
+        // Totals are checked through the counts and sums that handlers read.
+        if index.starts_with('#') {
+            return;
+        }
         let at = format!("{name}.{index}");
         if name.starts_with('d') {
             let fields = app.derived[number(name)].key.names().len();

@@ -196,13 +196,14 @@ fn example(of: &FieldType) -> Value {
         FieldType::Record { fields } => {
             let given = fields
                 .iter()
-                .filter(|(_, t)| !matches!(t, FieldType::Optional { .. }));
+                .filter(|(_, t)| t.required() == t);
             given
                 .map(|(name, t)| (name.clone(), example(t)))
                 .collect::<serde_json::Map<_, _>>()
                 .into()
         }
-        FieldType::Optional { inner } => example(inner),
+        FieldType::Optional { inner } | FieldType::Default { inner, .. } => example(inner),
+        FieldType::Union { members } => members.first().map(example).unwrap_or_default(),
     }
 }
 

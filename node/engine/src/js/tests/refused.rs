@@ -49,9 +49,9 @@ const BUNDLES: &[(&str, &str)] = &[
     ),
     ("export default query({}, () => 1);", "needs a name"),
     (
-        "table('a', { n: t.int() }, { indexes: { byN: { on: ['n'], unique: true } } });
+        "table('a', { n: t.int() }, { indexes: { byN: { on: ['n'], sparse: true } } });
          export const q = query({}, () => 1);",
-        "unique indexes are not supported",
+        "unknown option 'sparse'",
     ),
     (
         "export const q = query({ arg: {} }, () => 1);",

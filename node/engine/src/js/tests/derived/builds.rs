@@ -3,6 +3,7 @@
 
 mod imports;
 mod pages;
+mod schema;
 
 use std::collections::BTreeMap;
 

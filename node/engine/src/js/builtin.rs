@@ -1,0 +1,46 @@
+//! Declarations of the functions that every application has, for the console and the table
+//! commands. They require the admin token. Their handlers are in `runtime.js`.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use flower_api::manifest::Function;
+use serde_json::json;
+
+static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
+    let of = |name: &str| json!({ "type": name });
+    let optional = |inner| json!({ "type": "optional", "inner": inner });
+    let record = |fields| json!({ "type": "record", "fields": fields });
+    let write = record(json!([
+        ["op", { "type": "oneOf", "values": ["insert", "replace", "delete"] }],
+        ["id", optional(of("text"))],
+        ["row", optional(of("json"))],
+    ]));
+    let declarations = json!({
+        "__tables.page": {
+            "kind": "query",
+            "internal": true,
+            "errors": { "unknown-table": 404 },
+            "args": record(json!([
+                ["table", of("text")],
+                ["cursor", optional(of("text"))],
+                ["size", optional(json!({ "type": "int", "min": 1 }))],
+                ["desc", optional(of("bool"))],
+            ])),
+        },
+        "__tables.write": {
+            "kind": "mutation",
+            "internal": true,
+            "errors": { "unknown-table": 404, "invalid-row": 422 },
+            "args": record(json!([
+                ["table", of("text")],
+                ["writes", { "type": "list", "item": write }],
+            ])),
+        },
+    });
+    serde_json::from_value(declarations).expect("the built-in declarations are valid")
+});
+
+/// The built-in function of this name. Applications cannot use names that start with `__`.
+pub(super) fn find(name: &str) -> Option<&'static Function> {
+    name.starts_with("__").then(|| FUNCTIONS.get(name))?
+}

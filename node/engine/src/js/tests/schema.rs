@@ -1,0 +1,179 @@
+//! Unions, defaults, dates, pinned pages and the built-in table functions.
+
+use flower_api::{access::Caller, features::FeatureLevel};
+use serde_json::json;
+
+use super::*;
+
+const APP: &str = "
+import { mutation, query, t, table } from '@flower/sdk';
+table('words', { text: t.text(), tags: t.list(t.int()).optional() },
+  { indexes: { byText: { on: ['text'], unique: true }, byTag: ['tags'] } });
+const card = t.record({ kind: t.oneOf('card'), digits: t.text(4) });
+const cash = t.record({ kind: t.oneOf('cash'), cents: t.int(), change: t.int().default(0) });
+export const pay = query({ args: { with: t.union(card, cash), at: t.time().default(new Date(5)) } }, (db, args) => args);
+export const epoch = query({ returns: t.time() }, () => new Date(1000));
+export const add = mutation({}, (tx, row) => tx.words.insert(row));
+export const remove = mutation({}, (tx, key) => tx.words.delete(tx.words.byText.range(key).first().id));
+export const list = query({}, (db, { skip, ...paging }) => {
+  const range = db.words.byText.range();
+  const { rows, cursor } = (skip ? range.filter(({ text }) => !text.match(skip)) : range).page(paging);
+  return { words: rows.map(({ text }) => text).join(''), cursor };
+});";
+
+fn words(all: impl IntoIterator<Item = impl ToString>) -> World {
+    let mut world = world(APP);
+    for text in all {
+        world.mutate("add", json!({ "text": text.to_string() }));
+    }
+    world
+}
+
+#[test]
+fn arguments_and_results_are_converted() {
+    let mut world = world(APP);
+    let paid = world.query("pay", json!({ "with": { "kind": "cash", "cents": 9 } }));
+    assert_eq!(
+        paid,
+        json!({ "with": { "kind": "cash", "cents": 9, "change": 0 }, "at": 5 })
+    );
+    let card = json!({ "kind": "card", "digits": "1234" });
+    let paid = world.query(
+        "pay",
+        json!({ "with": card, "at": "1970-01-01T01:00:02+01:00" }),
+    );
+    assert_eq!(paid["at"], 2000);
+    assert_eq!(world.query("epoch", json!({})), 1000);
+    let problem = world.query_fails(
+        "pay",
+        json!({ "with": { "kind": "cash", "cents": "9" }, "at": "1970-01-01" }),
+    );
+    let pointers: Vec<_> = problem
+        .errors
+        .iter()
+        .map(|error| &error.pointer[..])
+        .collect();
+    assert_eq!(pointers, ["/with/cents", "/at"]);
+}
+
+#[test]
+fn a_pinned_page_neither_loses_nor_repeats_rows() {
+    let mut world = words("bcde".chars());
+    let boundary = world.query("list", json!({ "size": 2 }))["cursor"].clone();
+    let pages = |world: &mut World| {
+        let first = world.query("list", json!({ "size": 2, "endCursor": boundary }));
+        let second = world.query("list", json!({ "size": 2, "cursor": first["cursor"] }));
+        json!([first["words"], second["words"]])
+    };
+    assert_eq!(pages(&mut world), json!(["bc", "de"]));
+    world.mutate("add", json!({ "text": "a" }));
+    assert_eq!(pages(&mut world), json!(["abc", "de"]));
+    world.mutate("remove", json!({ "text": "c" }));
+    assert_eq!(pages(&mut world), json!(["ab", "de"]));
+    assert_eq!(
+        world.query_fails("list", json!({ "endCursor": "x" })).code,
+        "invalid-args"
+    );
+}
+
+#[test]
+fn a_filtered_page_fills_across_chunks() {
+    let mut world = words(100..400);
+    let first = world.query("list", json!({ "skip": "[1-9].$|[1-9]$", "size": 2 }));
+    assert_eq!(first["words"], "100200");
+    let rest = world.query(
+        "list",
+        json!({ "skip": "[1-9].$|[1-9]$", "size": 2, "cursor": first["cursor"] }),
+    );
+    assert_eq!(rest, json!({ "words": "300", "cursor": null }));
+}
+
+#[test]
+fn an_indexed_list_has_a_limit() {
+    let problem = world(APP).fails("add", json!({ "text": "a", "tags": vec![1; 1001] }));
+    assert!(
+        problem
+            .detail
+            .contains("the limit for an indexed list is 1000"),
+        "{problem:?}"
+    );
+}
+
+#[test]
+fn table_functions_need_the_admin_token_and_are_atomic() {
+    let mut world = words(["a"]);
+    let insert = |text| json!({ "op": "insert", "row": { "text": text } });
+    let writes =
+        |texts: [&'static str; 2]| json!({ "table": "words", "writes": texts.map(insert) });
+    assert_eq!(
+        world.fails("__tables.write", writes(["b", "c"])).status,
+        403
+    );
+    assert_eq!(
+        world
+            .query_fails("__tables.page", json!({ "table": "words" }))
+            .status,
+        403
+    );
+    world.isolate.set_caller(Caller::Admin);
+    let problem = world.fails("__tables.write", writes(["b", "a"]));
+    assert_eq!(
+        (&problem.code[..], problem.data),
+        ("fault:invalid-row", Some(json!({ "index": 1 })))
+    );
+    world.isolate.set_caller(Caller::Admin);
+    world.mutate("__tables.write", writes(["b", "c"]));
+    world.isolate.set_caller(Caller::Admin);
+    let page = world.query(
+        "__tables.page",
+        json!({ "table": "words", "desc": true, "size": 1 }),
+    );
+    assert_eq!(page["rows"][0]["text"], "c");
+    world.isolate.set_caller(Caller::Admin);
+    assert_eq!(
+        world
+            .query_fails("__tables.page", json!({ "table": "now" }))
+            .status,
+        404
+    );
+}
+
+#[test]
+fn new_declarations_raise_the_feature_level_and_are_validated() {
+    let inspect = |field: &str, index: &str| {
+        let source = format!(
+            "import {{ query, t, table }} from '@flower/sdk';
+             table('a', {{ n: t.int(), l: t.list(t.int()), x: {field} }}, {{ indexes: {{ i: {index} }} }});
+             export const q = query(() => 1);"
+        );
+        inspect(&source, &Limits::default(), &Deadline::never())
+    };
+    assert_eq!(
+        inspect("t.time()", "['x']").unwrap().feature_level(),
+        FeatureLevel::BASE
+    );
+    for (field, index) in [
+        ("t.int()", "{ on: ['x'], unique: true }"),
+        ("t.int()", "{ on: ['x'], count: true }"),
+        ("t.int()", "['l']"),
+        ("t.union(t.int(), t.text())", "['x']"),
+        ("t.record({ y: t.int().default(1) })", "['n']"),
+    ] {
+        assert_eq!(
+            inspect(field, index).unwrap().feature_level(),
+            FeatureLevel::APPLICATIONS,
+            "{field} {index}"
+        );
+    }
+    for (field, index, why) in [
+        ("t.int().default('1')", "['n']", "invalid default"),
+        ("t.int().default(() => 1)", "['n']", "takes a constant"),
+        ("t.union(t.int())", "['n']", "2 to 32 types"),
+        ("t.union(t.int(), t.json())", "['x']", "not sortable"),
+        ("t.list(t.int())", "['x', 'l']", "several lists"),
+        ("t.text()", "{ on: ['n'], sum: ['x'] }", "cannot sum 'x'"),
+    ] {
+        let error = inspect(field, index).unwrap_err().to_string();
+        assert!(error.contains(why), "{error}");
+    }
+}
