@@ -11,11 +11,12 @@ use crate::programs;
 use crate::progress::step;
 use crate::run::{run, show};
 
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 12] = [
     "table",
     "footprint",
     "density",
     "history",
+    "totals",
     "allocator",
     "watches",
     "garden",

@@ -10,6 +10,7 @@ mod history;
 mod partitions;
 pub mod table;
 mod tls;
+mod totals;
 mod watches;
 
 use anyhow::Result;
@@ -35,6 +36,8 @@ pub enum Name {
     Density,
     /// Appends to short and long histories
     History,
+    /// Maintained counts and sums at a thousand and a million rows
+    Totals,
     /// mimalloc beside the system allocator
     Allocator,
     /// Delivery delay with 1,000 and 10,000 watches
@@ -67,6 +70,7 @@ impl Name {
             Self::Footprint => footprint::checks(all),
             Self::Density => density::checks(all),
             Self::History => history::checks(all),
+            Self::Totals => totals::checks(all),
             Self::Garden => garden::checks(all),
             Self::Partitions => partitions::checks(all),
             Self::Backup => backup::checks(all),
@@ -86,6 +90,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Footprint => footprint::run(options, &mut samples).await?,
         Name::Density => density::run(options, &mut samples).await?,
         Name::History => history::run(options, &mut samples).await?,
+        Name::Totals => totals::run(options, &mut samples).await?,
         Name::Allocator => allocator::run(options, &mut samples).await?,
         Name::Watches => watches::run(options, &mut samples).await?,
         Name::Garden => garden = Some(garden::run(options, &mut samples).await?),
