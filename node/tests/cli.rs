@@ -1,6 +1,10 @@
 //! The commands against a node of `flower dev`, as a person has it on a laptop.
 
 mod common;
+#[path = "cli/readers.rs"]
+mod readers;
+#[path = "cli/tables.rs"]
+mod tables;
 
 use std::{
     io::{BufRead, BufReader},
@@ -23,12 +27,22 @@ impl Dev {
     }
 
     fn start_with(app: &str, data: Option<&str>, log: Stdio, details: Option<&str>) -> Self {
+        let details = details.map(|details| ("FLOWER_ERROR_DETAILS", details));
+        Self::start_with_settings(app, data, log, details.as_slice())
+    }
+
+    fn start_with_settings(
+        app: &str,
+        data: Option<&str>,
+        log: Stdio,
+        settings: &[(&str, &str)],
+    ) -> Self {
         let port = free_ports();
         let text = port.to_string();
         let mut args = vec!["--output", "json", "dev", app, "--port", &text];
         args.extend(data.iter().flat_map(|dir| ["--data", dir]));
         let mut command = flower(&args);
-        command.envs(details.map(|details| ("FLOWER_ERROR_DETAILS", details)));
+        command.envs(settings.iter().copied());
         let mut child = command.stdout(Stdio::piped()).stderr(log).spawn().unwrap();
         let lines = BufReader::new(child.stdout.take().unwrap());
         Self {

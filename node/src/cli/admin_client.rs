@@ -188,7 +188,7 @@ impl AdminClient {
         self.exchange(at, request).await?.accepted(at).map(drop)
     }
 
-    fn api(&self, at: &Endpoint) -> Result<Api, AdminError> {
+    pub(super) fn api(&self, at: &Endpoint) -> Result<Api, AdminError> {
         let connector = self.connector.clone();
         Api::with_connector(&at.0, self.token.as_deref(), connector).map_err(|bad| {
             AdminError::Unreachable {
@@ -226,7 +226,7 @@ fn whole(answer: Answer) -> AdminAnswer {
     }
 }
 
-fn unreachable(at: &Endpoint, why: NoAnswer) -> AdminError {
+pub(super) fn unreachable(at: &Endpoint, why: NoAnswer) -> AdminError {
     let (NoAnswer::NotSent { why, .. } | NoAnswer::Lost { why, .. }) = why;
     AdminError::Unreachable {
         endpoint: at.0.clone(),

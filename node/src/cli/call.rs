@@ -10,7 +10,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::{
-    ClientTarget, Failure, Output,
+    ClientTarget, Failure, Output, arguments,
     client::{Answer, Api, NoAnswer},
     partition::Scope,
     print,
@@ -28,7 +28,7 @@ const REACH: Duration = Duration::from_secs(5);
 pub(super) struct CallArgs {
     /// Name of the mutation.
     name: String,
-    /// Arguments, as JSON.
+    /// Arguments: JSON, @FILE to read them from a file, or - for standard input.
     #[arg(default_value = "{}")]
     args: String,
     /// Idempotency key; a new UUIDv7 by default.
@@ -47,7 +47,7 @@ pub(super) struct CallArgs {
 pub(super) struct QueryArgs {
     /// Name of the query.
     name: String,
-    /// Arguments, as JSON.
+    /// Arguments: JSON, @FILE to read them from a file, or - for standard input.
     #[arg(default_value = "{}")]
     args: String,
     /// Read class: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'.
@@ -160,13 +160,6 @@ async fn persist(
     }
 }
 
-pub(super) fn check_json(args: &str) -> Result<(), Failure> {
-    let parsed = serde_json::from_str::<serde::de::IgnoredAny>(args);
-    parsed
-        .map(drop)
-        .map_err(|e| Failure::here(format!("the arguments are not valid JSON: {e}")))
-}
-
 /// A function's name as a part of a path.
 fn part(name: &str) -> String {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.~".contains(&b);
@@ -182,13 +175,13 @@ fn part(name: &str) -> String {
 }
 
 pub(super) async fn call(args: CallArgs, output: Output) -> Result<(), Failure> {
-    check_json(&args.args)?;
+    let json = arguments::resolve(&args.args)?;
     let api = args.at.api()?;
     let key = args.key.unwrap_or_else(|| uuid::Uuid::now_v7().to_string());
     let path = format!("{}/m/{}", args.scope.prefix(), part(&args.name));
     let headers = [(header::IDEMPOTENCY_KEY, key.clone())];
     let limit = Duration::from_secs(args.timeout);
-    let sending = persist(&api, &path, &headers, Some(&key), &args.args, limit);
+    let sending = persist(&api, &path, &headers, Some(&key), &json, limit);
     let answer = showing(&format!("calling {} with key {key}", args.name), sending).await?;
     if !is_kept(&answer) {
         print::complain(format_args!(
@@ -215,12 +208,12 @@ fn called(answer: &Answer, key: &str) -> Result<Value, Failure> {
 }
 
 pub(super) async fn query(args: QueryArgs, output: Output) -> Result<(), Failure> {
-    check_json(&args.args)?;
+    let json = arguments::resolve(&args.args)?;
     let api = args.at.api()?;
     let path = format!("{}/q/{}", args.scope.prefix(), part(&args.name));
     let headers = [(header::READ, args.read.to_string())];
     let limit = Duration::from_secs(args.timeout);
-    let sending = persist(&api, &path, &headers, None, &args.args, limit);
+    let sending = persist(&api, &path, &headers, None, &json, limit);
     let answer = showing(&format!("querying {}", args.name), sending).await?;
     match output {
         Output::Text => print::json(&result(&answer)?),

@@ -7,7 +7,7 @@ use flower_api::{
 };
 use serde_json::{Map, Value};
 
-use super::{Failure, Output, PartitionTarget, call::check_json, print, progress::showing};
+use super::{Failure, Output, PartitionTarget, arguments, print, progress::showing};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Explain {
@@ -31,7 +31,7 @@ pub(super) struct CellArgs {
 pub(super) struct QueryArgs {
     /// Name of the query.
     name: String,
-    /// Arguments, as JSON.
+    /// Arguments: JSON, @FILE to read them from a file, or - for standard input.
     #[arg(default_value = "{}")]
     args: String,
     #[command(flatten)]
@@ -61,11 +61,11 @@ pub(super) async fn explain(what: Explain, output: Output) -> Result<(), Failure
             show(&found, cell_text, output)
         }
         Explain::Query(args) => {
-            check_json(&args.args)?;
+            let json = arguments::resolve(&args.args)?;
             let (client, at) = args.how.at.client()?;
             let ask = AskQuery {
                 name: args.name,
-                args: serde_json::from_str(&args.args).unwrap_or_default(),
+                args: serde_json::from_str(&json).unwrap_or_default(),
                 read: Some(args.how.read.to_string()),
             };
             let found = showing("querying the node", client.explain_query(&at, &ask)).await?;

@@ -19,13 +19,19 @@ use flower_api::{
 use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
-use super::{Failure, Output, PartitionTarget, print, progress::showing};
+use super::{Failure, Output, PartitionTarget, print, progress::showing, table};
 use check::{Check, Whole};
 
 #[derive(Debug, Args)]
 pub(super) struct ExportArgs {
     /// The file to write; `-` for standard output.
     file: PathBuf,
+    /// Export only the rows of this table, as CSV.
+    #[arg(long, value_name = "NAME", conflicts_with = "cells")]
+    table: Option<String>,
+    /// Start the CSV with a byte order mark, which Excel needs to recognize UTF-8.
+    #[arg(long, requires = "table")]
+    bom: bool,
     /// Include materialized derived values for verification; an import ignores them.
     #[arg(long)]
     cells: bool,
@@ -84,6 +90,15 @@ impl<'a> Summary<'a> {
 }
 
 pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failure> {
+    if let Some(table) = &args.table {
+        let export = table::export::Export {
+            table,
+            file: &args.file,
+            read: args.read,
+            bom: args.bom,
+        };
+        return export.run(&args.at, output).await;
+    }
     let (client, at) = args.at.client()?;
     let stdout = args.file == Path::new("-");
     let mut out = Target::open(&args.file, stdout)?;
@@ -125,14 +140,14 @@ fn broken(why: &str) -> Failure {
 }
 
 /// Where an export goes: beside its name, until it is whole.
-struct Target {
-    file: BufWriter<Box<dyn Write>>,
+pub(super) struct Target {
+    pub file: BufWriter<Box<dyn Write>>,
     /// The unfinished file and its name when it is whole; absent for standard output.
     names: Option<(PathBuf, PathBuf)>,
 }
 
 impl Target {
-    fn open(file: &Path, stdout: bool) -> Result<Self, Failure> {
+    pub fn open(file: &Path, stdout: bool) -> Result<Self, Failure> {
         if stdout {
             return Ok(Self {
                 file: BufWriter::new(Box::new(std::io::stdout())),
@@ -160,7 +175,7 @@ impl Target {
         })
     }
 
-    fn keep(mut self) -> std::io::Result<()> {
+    pub fn keep(mut self) -> std::io::Result<()> {
         self.file.flush()?;
         let Some((part, file)) = self.names.take() else {
             return Ok(());

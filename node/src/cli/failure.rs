@@ -69,6 +69,12 @@ impl Failure {
         }
     }
 
+    /// The same failure with another message, made from the current one.
+    pub(super) fn reworded(self, reword: impl FnOnce(&str) -> String) -> Self {
+        let message = reword(&self.message);
+        Self { message, ..self }
+    }
+
     /// The exit code.
     #[cfg(test)]
     pub(super) fn code(&self) -> u8 {

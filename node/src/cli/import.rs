@@ -25,7 +25,7 @@ use super::{
         check::{Check, Whole, kind},
         style,
     },
-    text,
+    table, text,
 };
 
 /// Rows whose derived values are evaluated in one step, at first.
@@ -37,16 +37,33 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
-    /// An export file, optionally gzipped; - for standard input.
+    /// An export file or, with --table, a file of rows; optionally gzipped; - for standard input.
     file: PathBuf,
+    /// Insert the rows of a CSV, TSV, JSON or JSON Lines file into this table.
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
     /// Timeout for each import step, in seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 120)]
     timeout: u64,
     #[command(flatten)]
     at: PartitionTarget,
+    #[command(flatten)]
+    write: table::import::WriteArgs,
+    #[command(flatten)]
+    read: table::read::Options,
 }
 
 pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failure> {
+    if let Some(table) = &args.table {
+        let import = table::import::Import {
+            table,
+            file: &args.file,
+            read: &args.read,
+            write: &args.write,
+            timeout: Duration::from_secs(args.timeout),
+        };
+        return import.run(&args.at, output).await;
+    }
     let mut file = opened(&args.file)?;
     let whole = look(&args.file, &mut file)?;
     let (client, at) = args.at.client()?;
@@ -66,8 +83,8 @@ fn bad(path: &Path, why: impl std::fmt::Display) -> Failure {
     Failure::here(format!("cannot import {}: {why}", path.display()))
 }
 
-/// Opens the export for reading twice. Standard input and pipes are copied to a temporary file.
-fn opened(path: &Path) -> Result<File, Failure> {
+/// Opens a file for repeated reading. Standard input and pipes are copied to a temporary file.
+pub(super) fn opened(path: &Path) -> Result<File, Failure> {
     if path == Path::new("-") {
         return spooled(path, std::io::stdin().lock());
     }

@@ -7,6 +7,8 @@ pub mod admin_client;
 pub mod client;
 pub mod dev;
 pub mod serve;
+#[doc(hidden)]
+pub mod table;
 pub(crate) mod text;
 
 use std::{path::PathBuf, process::ExitCode};
@@ -16,6 +18,7 @@ use flower_api::jobs::Kind;
 
 use crate::config::SETTINGS;
 
+mod arguments;
 mod backup;
 mod bench;
 pub(crate) mod bundle;
@@ -31,6 +34,7 @@ mod fork;
 mod import;
 mod init;
 mod jobs;
+mod openapi;
 mod partition;
 pub(crate) mod print;
 mod progress;
@@ -115,10 +119,17 @@ enum Command {
     Queues(jobs::JobsArgs),
     /// Create, list, delete and move partitions.
     Partition(partition::PartitionArgs),
-    /// Export the application, rows and receipts at a single revision.
+    /// Show the rows of a table.
+    Data(table::data::DataArgs),
+    /// Print an OpenAPI 3.1 document for the deployed functions.
+    Openapi(openapi::OpenApiArgs),
+    /// Export the application, rows and receipts at a single revision, or one table as CSV.
     Export(export::ExportArgs),
-    /// Import an export into an empty database, or resume an interrupted import.
-    Import(import::ImportArgs),
+    /// Import an export into an empty database, or a CSV or JSON file into a table.
+    ///
+    /// The whole file is validated before anything is written. To resume an interrupted import,
+    /// run the same command again.
+    Import(Box<import::ImportArgs>),
     /// Take, verify or list backups of a group whose nodes have FLOWER_BACKUP_URL.
     Backup(backup::BackupArgs),
     /// Restore a backup into a new data directory, as the only member of a new cluster.
@@ -219,8 +230,10 @@ pub fn run() -> ExitCode {
         Command::Timers(args) => block_on(jobs::jobs(Kind::Timer, args, output)),
         Command::Queues(args) => block_on(jobs::jobs(Kind::Queue, args, output)),
         Command::Partition(args) => block_on(partition::partition(args, output)),
+        Command::Data(args) => block_on(table::data::data(args, output)),
+        Command::Openapi(args) => block_on(openapi::openapi(args)),
         Command::Export(args) => block_on(export::export(args, output)),
-        Command::Import(args) => block_on(import::import(args, output)),
+        Command::Import(args) => block_on(import::import(*args, output)),
         Command::Backup(args) => block_on(backup::backup(args, output)),
         Command::Restore(args) => block_on(restore::restore(args, output)),
         Command::Status(args) => block_on(status::status(args.at, output)),

@@ -41,6 +41,11 @@ pub(super) struct PartitionTarget {
 }
 
 impl PartitionTarget {
+    /// The partition's name.
+    pub fn partition(&self) -> String {
+        self.scope.partition.clone().unwrap_or_default().to_string()
+    }
+
     pub fn client(&self) -> Result<(AdminClient, Endpoint), Failure> {
         let (client, at) = self.at.client()?;
         Ok((client.in_partition(self.scope.partition.clone()), at))

@@ -8,10 +8,11 @@ use serde::Serialize;
 use super::Failure;
 
 /// Code of a program whose reader has gone, as the shell gives it for SIGPIPE.
-const READER_GONE: i32 = 141;
+pub(super) const READER_GONE: i32 = 141;
 
 /// A line on standard output. Ends the program, quietly, when nobody reads it any more.
 pub(crate) fn line(text: impl Display) {
+    let text = printable(&text.to_string());
     let mut out = std::io::stdout().lock();
     let Err(error) = writeln!(out, "{text}").and_then(|()| out.flush()) else {
         return;
@@ -25,7 +26,30 @@ pub(crate) fn line(text: impl Display) {
 
 /// A line on standard error. Whether somebody reads it makes no difference.
 pub(crate) fn complain(text: impl Display) {
+    let text = printable(&text.to_string());
     let _ = writeln!(std::io::stderr(), "flower: {text}");
+}
+
+/// Escapes the characters that a terminal would act on, except line feeds and tabs. The escapes
+/// are those of JSON, so a JSON document keeps its meaning.
+pub(super) fn printable(text: &str) -> String {
+    let mut printable = String::with_capacity(text.len());
+    for c in text.chars() {
+        let reorders = matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        match reorders || (c.is_control() && c != '\n' && c != '\t') {
+            true => printable += &format!("\\u{:04x}", u32::from(c)),
+            false => printable.push(c),
+        }
+    }
+    printable
+}
+
+/// Text as one printable line, cut after `limit` characters.
+pub(super) fn brief(text: &str, limit: usize) -> String {
+    let mut chars = text.chars();
+    let mut start: String = chars.by_ref().take(limit).collect();
+    start.extend(chars.next().map(|_| '…'));
+    printable(&start).replace('\n', "\\n").replace('\t', "\\t")
 }
 
 /// A JSON document on standard output.

@@ -18,6 +18,13 @@ pub(super) async fn showing<T>(what: &str, work: impl Future<Output = T>) -> T {
     done
 }
 
+/// A progress bar that counts rows, cleared when it is dropped.
+pub(super) fn rows(what: &'static str, total: u64) -> ProgressBar {
+    let template = "{msg} {wide_bar} {human_pos}/{human_len} rows, {eta} left";
+    let style = indicatif::ProgressStyle::with_template(template).expect("a valid template");
+    ProgressBar::new(total).with_style(style).with_message(what)
+}
+
 /// A progress bar for a transfer, cleared when it is dropped.
 pub(super) fn bytes(what: &'static str, total: u64) -> ProgressBar {
     let template = "{msg} {wide_bar} {bytes}/{total_bytes}, {eta} left";

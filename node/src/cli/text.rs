@@ -10,7 +10,7 @@ const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 
 /// Returns the encoding and the length of its byte order mark. These files start with an ASCII
 /// character, so a zero byte identifies UTF-16 that has no mark.
-fn detect(start: &[u8]) -> (&'static Encoding, usize) {
+pub(super) fn detect(start: &[u8]) -> (&'static Encoding, usize) {
     Encoding::for_bom(start).unwrap_or(match start {
         [1..=0x7f, 0, ..] => (UTF_16LE, 0),
         [0, 1..=0x7f, ..] => (UTF_16BE, 0),
@@ -31,14 +31,19 @@ pub(crate) fn decode(bytes: &[u8]) -> io::Result<String> {
     })
 }
 
+/// Streams a file's bytes, decompressing gzip.
+pub(super) fn decompressed<'a>(file: impl Read + 'a) -> io::Result<Box<dyn BufRead + 'a>> {
+    let mut file = BufReader::new(file);
+    Ok(match file.fill_buf()?.starts_with(GZIP_MAGIC) {
+        true => Box::new(BufReader::new(MultiGzDecoder::new(file))),
+        false => Box::new(file),
+    })
+}
+
 /// Streams a file as UTF-8, decompressing gzip. Invalid text is not reported, so the caller
 /// must verify a checksum.
 pub(crate) fn stream<'a>(file: impl Read + 'a) -> io::Result<impl BufRead + 'a> {
-    let mut file = BufReader::new(file);
-    let mut plain: Box<dyn BufRead + 'a> = match file.fill_buf()?.starts_with(GZIP_MAGIC) {
-        true => Box::new(BufReader::new(MultiGzDecoder::new(file))),
-        false => Box::new(file),
-    };
+    let mut plain = decompressed(file)?;
     let (encoding, bom) = detect(plain.fill_buf()?);
     plain.consume(bom);
     let decoder = DecodeReaderBytesBuilder::new()

@@ -11,8 +11,7 @@ use flower_api::{
 use serde_json::{json, value::RawValue};
 
 use super::{
-    ClientTarget, Failure, Output,
-    call::check_json,
+    ClientTarget, Failure, Output, arguments,
     client::{Answer, Api, NoAnswer, Stream, sse::Event},
     partition::Scope,
     print,
@@ -31,7 +30,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(250), Duration::from
 pub(super) struct WatchArgs {
     /// Name of the query.
     name: String,
-    /// Arguments, as JSON.
+    /// Arguments: JSON, @FILE to read them from a file, or - for standard input.
     #[arg(default_value = "{}")]
     args: String,
     /// Exit after this many results; a declared application error counts as a result.
@@ -144,8 +143,7 @@ fn refused(answer: &Answer, pause: Duration) -> Result<Duration, Failure> {
 }
 
 pub(super) async fn watch(args: WatchArgs, output: Output) -> Result<(), Failure> {
-    check_json(&args.args)?;
-    let given = RawValue::from_string(args.args.clone());
+    let given = RawValue::from_string(arguments::resolve(&args.args)?);
     let given =
         given.map_err(|e| Failure::here(format!("the arguments are not valid JSON: {e}")))?;
     let api = args.at.api()?;

@@ -1,0 +1,17 @@
+//! The rows of one table: `flower data`, `flower import --table` and `flower export --table`.
+
+mod cell;
+pub(super) mod data;
+pub(super) mod export;
+pub(super) mod import;
+pub mod read;
+mod remote;
+mod types;
+mod upload;
+
+pub(super) use remote::Remote;
+
+/// A count with its noun, such as "1 row" or "2 rows".
+fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
