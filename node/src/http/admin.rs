@@ -68,6 +68,7 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::TUNE, post(capacity::tune))
         .route(path::FORK, post(fork::fork))
         .route(path::PREPARE_STOP, post(prepare_stop))
+        .merge(super::console::routes())
         .merge(partitions::routes())
         .merge(routed(&front))
         .fallback(nothing)

@@ -10,6 +10,7 @@ mod body;
 mod callers;
 mod calls;
 mod capacity;
+mod console;
 mod cors;
 mod explain;
 mod exports;

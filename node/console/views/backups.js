@@ -1,0 +1,98 @@
+// Each group's recoverable window, with snapshots and restore drills on demand.
+/** @import { Group } from "../cluster.js" */
+/** @import { BackupJob, BackupStatus, Context } from "../types.js" */
+import { admin, pause } from "../api.js";
+import { groups, latest, onSample } from "../cluster.js";
+import { h, patch } from "../dom.js";
+import { bytes, duration, number, relative, time } from "../format.js";
+import { badge, card, code, empty, failure, heading, stat } from "../widgets.js";
+
+/** @typedef {{ verify: boolean, job?: BackupJob, error?: unknown }} Task */
+
+/** @type {Map<number, Task>} The last task started from this tab, by group. */
+const tasks = new Map();
+
+/** @param {Context} context */
+export function backups({ signal }) {
+  const element = h("div", { class: "content" });
+  function render() {
+    const subtitle = "Each group's leader archives its log and snapshots. A restore creates a new cluster.";
+    const off = empty("Backups are off", "Set ", code("FLOWER_BACKUP_URL"), " on every node, or ", code("spec.backup"), " in the FlowerCluster.");
+    const enabled = latest().nodes.some((node) => node.report?.backup?.enabled);
+    patch(element, heading("Backups", subtitle), enabled ? groups().map((group) => groupCard(group, render)) : off);
+  }
+  onSample(signal, render);
+  return element;
+}
+
+/** @param {Task | undefined} task */
+const isRunning = (task) => Boolean(task && !task.error && (task.job?.phase ?? "running") === "running");
+
+/**
+ * Starts a snapshot or a drill, and repeats the request until it has ended.
+ * @param {number} group
+ * @param {boolean} verify
+ * @param {() => void} render
+ */
+async function start(group, verify, render) {
+  const name = `console-${new Date().toISOString().replace(/\D/g, "")}`;
+  /** @type {Task} */
+  const task = { verify };
+  tasks.set(group, task);
+  render();
+  while (isRunning(task)) {
+    const path = group === latest().local.identity.group ? "backup" : `groups/${group}/backup`;
+    try {
+      task.job = await admin(path, { name, verify });
+    } catch (error) {
+      task.error = error;
+    }
+    render();
+    await pause(1000);
+  }
+}
+
+/**
+ * @param {Group} group
+ * @param {() => void} render
+ */
+function groupCard({ id, leader }, render) {
+  const title = `Group ${id}`;
+  const status = leader?.backup;
+  if (!status) return card(title, badge("No leader", "bad"), empty("The state of the archive is unknown", "Only the group's leader reports it."));
+  const task = tasks.get(id);
+  const disabled = !status.enabled || isRunning(task);
+  const actions = [
+    status.error ? badge("Failing", "bad") : status.enabled ? badge("Archiving", "good") : badge("Off", "warn"),
+    h("button", { disabled, "data-group": id, onclick: () => start(id, true, render) }, "Run restore drill"),
+    h("button", { class: "primary", disabled, "data-group": id, onclick: () => start(id, false, render) }, "Take snapshot"),
+  ];
+  const errors = [status.error, status.lastDrill?.error].map((error) => error && h("div", { class: "notice bad" }, error));
+  return card(title, actions, h("div", { class: "padded stack" }, errors, task && progress(task), figures(status)));
+}
+
+/** @param {Task} task */
+function progress({ verify, job, error }) {
+  const what = verify ? "The restore drill" : "The snapshot";
+  if (error) return failure(error);
+  if (job?.phase === "failed") return failure(`${what} failed: ${job.error}`);
+  const text = job?.phase === "completed" ? `${what} succeeded.` : `${what} is running: ${bytes(job?.doneBytes ?? 0)} done.`;
+  return h("div", { class: "notice", role: "status" }, text);
+}
+
+/** @param {BackupStatus} status */
+const figures = ({ window, lastSnapshot, lastDrill, unarchivedMs }) =>
+  h(
+    "div",
+    { class: "stats" },
+    window
+      ? stat("Recoverable window", `Revisions ${number(window.earliestRevision)}–${number(window.latestRevision)}`, [time(window.earliestMs), " to", h("br"), time(window.latestMs)])
+      : stat("Recoverable window", "None", "until the first snapshot"),
+    stat("Not yet archived", unarchivedMs === undefined ? "Unknown" : unarchivedMs ? duration(unarchivedMs) : "Nothing", "age of the oldest such write"),
+    lastSnapshot
+      ? stat("Last snapshot", relative(lastSnapshot.atMs), [`Revision ${number(lastSnapshot.revision)}, ${bytes(lastSnapshot.bytes)}`, h("br"), lastSnapshot.name ?? "scheduled"])
+      : stat("Last snapshot", "None", ""),
+    lastDrill
+      ? stat("Last restore drill", lastDrill.error ? "Failed" : "Passed", `${relative(lastDrill.atMs)}, at revision ${number(lastDrill.revision)}`)
+      : stat("Last restore drill", "None", ""),
+  );

@@ -1,0 +1,162 @@
+// The function runner. A query stays live and shows its cost; a mutation runs once.
+/** @import { Callable, Context, QueryExplained, Values } from "../types.js" */
+import { admin, call, pause, scoped, watch } from "../api.js";
+import { meter } from "../chart.js";
+import { h, patch, show } from "../dom.js";
+import { editor } from "../form.js";
+import { bytes, duration, number } from "../format.js";
+import { readItem } from "../reads.js";
+import { choose, declared, describe, isOmissible } from "../schema.js";
+import { badge, card, code, empty, failure, heading, json, muted, picker } from "../widgets.js";
+
+const ACCESS = { anyone: "open to anyone", users: "open to signed-in users", rule: "open to users by rule" };
+/** Measuring runs the query again without the cache, so it is limited to one run in this time. */
+const MEASURE_MS = 2000;
+
+/** @type {Map<string, Values>} The last arguments by partition and function, so that they survive a deployment. */
+const recent = new Map();
+
+/** @param {Context} context */
+export function functions(context) {
+  const all = declared(context.manifest.functions);
+  const [queries, mutations] = ["query", "mutation"].map((kind) => all.filter(([, one]) => one.kind === kind));
+  const chosen = choose([...queries, ...mutations], context.item);
+  if (!chosen) return empty("This application has no functions", "Export a ", code("query()"), " or a ", code("mutation()"), ".");
+  /** @param {[string, Callable][]} entries */
+  const items = (entries) => entries.map(([name]) => ({ name, href: context.link("functions", name) }));
+  return [picker([["Queries", items(queries)], ["Mutations", items(mutations)]], chosen[0]), runner(context, ...chosen)];
+}
+
+/**
+ * @param {Context} context
+ * @param {string} name
+ * @param {Callable} declaration
+ */
+function runner(context, name, { kind, args, returns, errors = {}, allow, internal }) {
+  const key = `${context.partition}/${name}`;
+  const fields = args?.type === "record" ? args.fields : undefined;
+  const form = editor(context, fields, recent.get(key));
+  const button = h("button", { class: "primary" }, `Run ${kind}`);
+  const status = h("div", { class: "actions" });
+  const result = h("div", {}, empty("No result yet", `Run the ${kind} to see its result.`));
+  const cost = h("div", { class: "stack" });
+  let subscription = new AbortController();
+  context.signal.addEventListener("abort", () => subscription.abort());
+
+  /** @param {unknown} error */
+  function fail(error) {
+    show(status, badge("Failed", "bad"));
+    show(result, h("div", { class: "padded" }, failure(error, kind === "mutation")));
+  }
+
+  /** @param {Values} values */
+  function query(values) {
+    const { signal } = subscription;
+    const measure = costMeter(context, { name, args: values }, signal, cost);
+    watch(context.partition, { name, args: values }, signal, {
+      value(value, revision) {
+        patch(status, muted(`Revision ${number(revision)}`), badge("Live", "good"));
+        patch(result, json(value));
+        measure();
+      },
+      error(error) {
+        fail(error);
+        measure();
+      },
+    });
+  }
+
+  /** @param {Values} values */
+  async function mutate(values) {
+    button.disabled = true;
+    const begun = performance.now();
+    try {
+      const { value, revision } = await call(context.partition, "m", name, values);
+      show(status, muted(`Revision ${number(revision)} · ${duration(performance.now() - begun)} round trip`), badge("Committed", "good"));
+      show(result, json(value));
+    } finally {
+      button.disabled = false;
+    }
+  }
+
+  async function run() {
+    subscription.abort();
+    subscription = new AbortController();
+    show(status, badge("Running"));
+    show(cost);
+    try {
+      const values = form.read();
+      recent.set(key, values);
+      await (kind === "query" ? query(values) : mutate(values));
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  /** @param {Event} event */
+  function onsubmit(event) {
+    event.preventDefault();
+    if (!button.disabled) run();
+  }
+  if (kind === "query" && (recent.has(key) || fields?.every(([, type]) => isOmissible(type)))) run();
+
+  const faults = Object.keys(errors).map((fault) => h("code", { class: "chip" }, fault));
+  const subtitle = [
+    badge(kind, "accent"),
+    badge(internal ? "internal" : allow ? ACCESS[allow] : "needs the client token"),
+    returns && h("span", {}, "Returns ", h("code", { class: "chip" }, describe(returns))),
+    faults.length > 0 && h("span", {}, "Faults ", faults),
+  ];
+  const none = fields?.length === 0 && muted(`This ${kind} takes no arguments.`);
+  const input = card("Arguments", null, h("form", { class: "padded stack", onsubmit }, none || form.element, h("div", {}, button)));
+  return h(
+    "div",
+    { class: "content" },
+    heading(name, subtitle),
+    h("div", { class: "columns" }, h("div", { class: "stack" }, input, cost), card("Result", status, result)),
+  );
+}
+
+/**
+ * Returns a function that refreshes the query's cost in `target`.
+ * @param {Context} context
+ * @param {{ name: string, args: Values }} query
+ * @param {AbortSignal} signal
+ * @param {HTMLElement} target
+ */
+function costMeter(context, query, signal, target) {
+  let [stale, running] = [false, false];
+  return async () => {
+    stale = true;
+    if (running) return;
+    running = true;
+    while (stale && !signal.aborted) {
+      stale = false;
+      const cards = await admin(scoped(context.partition, "explain/query"), query).then(
+        (explained) => costCards(context, explained),
+        (error) => card("Cost", null, h("div", { class: "padded" }, failure(error))),
+      );
+      if (!signal.aborted) patch(target, cards);
+      await pause(MEASURE_MS);
+    }
+    running = false;
+  };
+}
+
+/**
+ * @param {Context} context
+ * @param {QueryExplained} explained
+ */
+function costCards(context, { micros, budgets, volatile, reads, moreReads }) {
+  const meters = budgets.map(({ what, used, limit, setting }) => {
+    const bar = meter(what[0].toUpperCase() + what.slice(1), used, limit, what.includes("bytes") ? bytes : number);
+    bar.title = setting;
+    return bar;
+  });
+  const summary = [volatile && badge("Never cached", "warn"), muted(`${duration(micros / 1000)} without the cache`)];
+  const list = h("ul", { class: "reads padded" }, reads.map((read) => readItem(context, read)));
+  return [
+    budgets.length > 0 && card("Cost", summary, h("div", { class: "meters padded" }, meters)),
+    reads.length > 0 && card("Reads", moreReads > 0 && muted(`${number(moreReads)} more are not listed`), list),
+  ];
+}

@@ -1,0 +1,143 @@
+// The table browser: live pages of rows, with insert, edit and delete.
+/** @import { Context, FieldType, Row, Table, Values } from "../types.js" */
+import { call, watch } from "../api.js";
+import { h, patch, show } from "../dom.js";
+import { editor } from "../form.js";
+import { clip, count, iso, time } from "../format.js";
+import { choose, declared, derivedFrom, describe, describeIndex, unwrap } from "../schema.js";
+import { badge, code, dialog, empty, failure, heading, inline, muted, pager, picker, table } from "../widgets.js";
+
+const PAGE_SIZE = 50;
+
+/** @param {Context} context */
+export function tables(context) {
+  const all = declared(context.manifest.tables);
+  const chosen = choose(all, context.item);
+  if (!chosen) return empty("This application has no tables", "Declare one with ", code("table()"), ".");
+  const items = all.map(([name]) => ({ name, href: context.link("tables", name) }));
+  return [picker([["Tables", items]], chosen[0]), browser(context, ...chosen)];
+}
+
+/**
+ * @param {Context} context
+ * @param {string} name
+ * @param {Table} schema
+ */
+function browser(context, name, schema) {
+  const [grid, problem, status] = [h("div"), h("div"), h("div", { class: "actions" })];
+  const pages = pager(subscribe);
+  const order = h("select", { "aria-label": "Order", onchange: pages.reset }, h("option", {}, "Newest first"), h("option", {}, "Oldest first"));
+  /** @type {Row[]} */
+  let rows = [];
+  let subscription = new AbortController();
+  context.signal.addEventListener("abort", () => subscription.abort());
+
+  function subscribe() {
+    subscription.abort();
+    subscription = new AbortController();
+    const args = { table: name, cursor: pages.cursor(), size: PAGE_SIZE, desc: order.selectedIndex === 0 };
+    watch(context.partition, { name: "__tables.page", args }, subscription.signal, {
+      /** @param {{ rows: Row[], cursor: string | null }} page */
+      value(page) {
+        rows = page.rows;
+        pages.setNext(page.cursor);
+        show(problem);
+        patch(status, badge("Live", "good"), muted(count(rows.length, "row")));
+        patch(grid, table(columns, rows.map(cells)), rows.length === 0 && empty("No rows", "New rows appear here as they are written."));
+      },
+      error(error) {
+        show(status, badge("Not live", "warn"));
+        show(problem, failure(error));
+      },
+    });
+  }
+
+  /** @param {Values} change */
+  const write = (change) => call(context.partition, "m", "__tables.write", { table: name, writes: [change] });
+  /** @param {string} id */
+  const current = (id) => rows.find((row) => row.id === id);
+
+  function insert() {
+    const form = editor(context, schema.fields);
+    dialog({ title: `New row in ${name}`, action: "Insert", submit: () => write({ op: "insert", row: form.read() }) }, form.element);
+  }
+
+  /** @param {string} id */
+  function edit(id) {
+    const opened = fieldsOf(current(id));
+    const form = editor(context, schema.fields, opened);
+    const submit = () => write({ op: "replace", id, row: merge(opened, form.read(), fieldsOf(current(id) ?? opened)) });
+    const links = derivedFrom(context.manifest, name).map((derived) =>
+      h("a", { href: context.link("derived", derived.name, { key: JSON.stringify({ [derived.field]: id }) }) }, derived.name),
+    );
+    const related = links.length > 0 && h("p", { class: "actions" }, muted("Derived values:"), links);
+    dialog({ title: `Row ${id}`, action: "Save", submit }, form.element, related);
+  }
+
+  /** @param {string} id */
+  function remove(id) {
+    const warning = h("p", {}, "This cannot be undone. Rows that refer to it are kept.");
+    dialog({ title: `Delete row ${id}?`, action: "Delete", danger: true, submit: () => write({ op: "delete", id }) }, warning);
+  }
+
+  const columns = [
+    "id",
+    ...schema.fields.map(([field, type]) => h("span", { title: describe(type) }, field, h("small", {}, clip(describe(type), 24)))),
+    h("span", { class: "hidden" }, "Actions"),
+  ];
+  /** @param {Row} row */
+  function cells(row) {
+    const values = new Map(Object.entries(row));
+    return [
+      muted(code(row.id)),
+      ...schema.fields.map(([field, type]) => cell(unwrap(type), values.get(field))),
+      h(
+        "div",
+        { class: "row-actions" },
+        h("button", { class: "link", "aria-label": `Edit ${row.id}`, onclick: () => edit(row.id) }, "Edit"),
+        h("button", { class: "link", "aria-label": `Delete ${row.id}`, onclick: () => remove(row.id) }, "Delete"),
+      ),
+    ];
+  }
+
+  subscribe();
+  const indexes = Object.entries(schema.indexes).map((index) => h("code", { class: "chip" }, describeIndex(index)));
+  return h(
+    "div",
+    { class: "content" },
+    heading(name, indexes.length > 0 ? ["Indexes ", ...indexes] : "No indexes", order, h("button", { class: "primary", onclick: insert }, "New row")),
+    problem,
+    h("section", { class: "card grid", "aria-label": "Rows" }, grid, h("footer", {}, status, pages.element)),
+  );
+}
+
+/**
+ * @param {Values} row
+ * @returns {Values}
+ */
+const fieldsOf = (row = {}) => Object.fromEntries(Object.entries(row).filter(([name]) => name !== "id"));
+
+/**
+ * Applies the user's changes to the latest version of a row, so that saving does not undo what the
+ * application wrote to other fields meanwhile.
+ * @param {Values} opened
+ * @param {Values} edited
+ * @param {Values} latest
+ */
+function merge(opened, edited, latest) {
+  const names = Object.keys({ ...opened, ...edited });
+  const changed = names.filter((name) => JSON.stringify(opened[name]) !== JSON.stringify(edited[name]));
+  return { ...latest, ...Object.fromEntries(changed.map((name) => [name, edited[name]])) };
+}
+
+/**
+ * @param {FieldType} type
+ * @param {unknown} value
+ */
+function cell(type, value) {
+  if (value === undefined || value === null) return muted(value === null ? "null" : "–");
+  if (type.type === "time" && typeof value === "number") return h("span", { title: `${iso(value)} (${value})` }, time(value));
+  if (typeof value !== "string" || type.type === "json" || type.type === "union") return inline(value);
+  if (type.type === "oneOf") return badge(value);
+  return type.type === "id" ? code(value) : h("span", { title: clip(value, 1000) }, clip(value, 200));
+}

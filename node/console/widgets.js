@@ -1,0 +1,179 @@
+// The components that the views share.
+/** @import { Child } from "./dom.js" */
+import { ApiError } from "./api.js";
+import { h, show } from "./dom.js";
+import { clip } from "./format.js";
+
+/** Longer JSON is shown without colours, which would take one element per token. */
+const HIGHLIGHT_CHARS = 100_000;
+
+/**
+ * @param {Child} title
+ * @param {Child} subtitle
+ * @param {Child[]} actions
+ */
+export const heading = (title, subtitle, ...actions) =>
+  h("header", { class: "heading" }, h("div", {}, h("h1", {}, title), h("p", {}, subtitle)), h("div", { class: "actions" }, ...actions));
+
+/**
+ * @param {string} title
+ * @param {Child} aside
+ * @param {Child[]} body
+ */
+export const card = (title, aside, ...body) =>
+  h("section", { class: "card", "aria-label": title }, h("header", {}, h("h2", {}, title), h("div", { class: "actions" }, aside)), ...body);
+
+/**
+ * @param {string} text
+ * @param {"good" | "warn" | "bad" | "accent" | "plain"} tone
+ */
+export const badge = (text, tone = "plain") => h("span", { class: `badge ${tone}` }, text);
+
+/** @param {Child[]} text */
+export const muted = (...text) => h("span", { class: "muted" }, ...text);
+
+/** @param {Child[]} text */
+export const code = (...text) => h("code", {}, ...text);
+
+/**
+ * @param {string} title
+ * @param {Child[]} advice
+ */
+export const empty = (title, ...advice) => h("div", { class: "empty" }, h("strong", {}, title), h("p", {}, ...advice));
+
+/**
+ * @param {string} label
+ * @param {Child} value
+ * @param {Child} detail
+ */
+export const stat = (label, value, detail) =>
+  h("div", { class: "stat", role: "group", "aria-label": label }, muted(label), h("strong", {}, value), h("small", {}, detail));
+
+/**
+ * @param {Child[]} columns
+ * @param {Child[][]} rows
+ */
+export function table(columns, rows) {
+  const head = h("thead", {}, h("tr", {}, columns.map((column) => h("th", { scope: "col" }, column))));
+  const body = h("tbody", {}, rows.map((cells) => h("tr", {}, cells.map((cell) => h("td", {}, cell)))));
+  return h("div", { class: "scroll" }, h("table", {}, head, body));
+}
+
+/**
+ * The list beside a view that chooses its table, function or derived value.
+ * @param {[string, { name: string, href: string }[]][]} sections
+ * @param {string} current
+ */
+export const picker = (sections, current) =>
+  h(
+    "nav",
+    { class: "picker", "aria-label": sections.map(([title]) => title).join(" and ") },
+    sections
+      .filter(([, items]) => items.length > 0)
+      .map(([title, items]) => [
+        h("h2", {}, title),
+        ...items.map(({ name, href }) => h("a", { href, title: name, "aria-current": name === current && "page" }, name)),
+      ]),
+  );
+
+/** @param {unknown} value */
+export function json(value) {
+  const text = JSON.stringify(value, null, 2) ?? "null";
+  const block = h("pre", { class: "json", tabindex: 0 });
+  // Splitting on one capture group puts the tokens at the odd positions.
+  const parts = text.length > HIGHLIGHT_CHARS ? [text] : text.split(/("(?:[^"\\]|\\.)*":?|[\w.+-]+)/);
+  parts.forEach((part, index) => {
+    const kind = part.endsWith(":") ? "key" : part.startsWith('"') ? "string" : "literal";
+    block.append(index % 2 ? h("span", { class: kind }, part) : part);
+  });
+  return block;
+}
+
+/**
+ * A value as one line of JSON.
+ * @param {unknown} value
+ */
+export const inline = (value) => code(clip(JSON.stringify(value) ?? "", 200));
+
+/**
+ * @param {unknown} error
+ * @param {boolean} changes Whether the failed request would have changed something.
+ */
+export function failure(error, changes = false) {
+  const box = h("div", { class: "notice bad", role: "alert" });
+  if (!(error instanceof ApiError)) {
+    show(box, error instanceof Error ? error.message : String(error));
+    return box;
+  }
+  const { code: name, detail, errors = [], data, outcome } = error.problem;
+  show(
+    box,
+    h("p", {}, code(name), " ", detail),
+    errors.map((one) => h("p", {}, code(one.pointer), " ", one.detail)),
+    data !== undefined && name !== "fault:invalid-row" && h("p", {}, inline(data)),
+    changes && outcome === "unknown" && h("p", {}, "The change may have been applied. Check before you try again."),
+  );
+  return box;
+}
+
+/**
+ * Opens a modal form. It closes when `submit` succeeds, and shows the error if it fails.
+ * @param {{ title: string, action: string, danger?: boolean, submit: () => Promise<unknown> }} options
+ * @param {Child[]} body
+ */
+export function dialog({ title, action, danger, submit }, ...body) {
+  const outcome = h("div");
+  const confirm = h("button", { class: danger ? "danger" : "primary" }, action);
+  /** @param {Event} event */
+  async function onsubmit(event) {
+    event.preventDefault();
+    if (confirm.disabled) return;
+    confirm.disabled = true;
+    try {
+      await submit();
+      element.close();
+    } catch (error) {
+      show(outcome, failure(error, true));
+    }
+    confirm.disabled = false;
+  }
+  const cancel = h("button", { type: "button", onclick: () => element.close() }, "Cancel");
+  const form = h("form", { onsubmit }, h("h2", {}, title), h("div", { class: "body" }, ...body), outcome, h("footer", {}, cancel, confirm));
+  const element = h("dialog", { "aria-label": title, onclose: () => element.remove() }, form);
+  document.body.append(element);
+  element.showModal();
+}
+
+/**
+ * Buttons for paging through a list by cursor.
+ * @param {() => void} onChange
+ */
+export function pager(onChange) {
+  /** @type {string[]} */
+  const cursors = [];
+  /** @type {string | null} */
+  let next = null;
+  const label = muted();
+  const back = h("button", { onclick: () => turn(() => cursors.pop()) }, "Previous");
+  const forward = h("button", { onclick: () => turn(() => next && cursors.push(next)) }, "Next");
+  /** @param {string | null} cursor The cursor of the following page. */
+  function setNext(cursor) {
+    next = cursor;
+    back.disabled = cursors.length === 0;
+    forward.disabled = !next;
+    show(label, `Page ${cursors.length + 1}`);
+  }
+  /** @param {() => unknown} move */
+  function turn(move) {
+    move();
+    setNext(null);
+    onChange();
+  }
+  setNext(null);
+  return {
+    element: h("div", { class: "actions" }, label, back, forward),
+    cursor: () => cursors.at(-1),
+    reset: () => turn(() => cursors.splice(0)),
+    setNext,
+  };
+}
