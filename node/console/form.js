@@ -15,6 +15,12 @@ let nextId = 0;
  */
 export function editor(context, fields, initial) {
   const element = h("div", { class: "editor" });
+  element.addEventListener("keydown", (event) => {
+    if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) {
+      event.preventDefault();
+      element.closest("form")?.requestSubmit();
+    }
+  });
   const problem = h("span", { class: "error", role: "alert" });
   /** @type {() => Values} */
   let read = () => ({});

@@ -157,6 +157,7 @@ export interface CellExplained extends CellName {
 }
 
 export interface QueryExplained {
+  problem?: Problem;
   micros: number;
   budgets: { what: string; used: number; limit: number; setting: string }[];
   volatile: boolean;

@@ -126,7 +126,8 @@ test("flower dev", async (t) => {
     }
     await screenshot(page, "insert");
     await field(dialog, "credit").fill("7");
-    await confirm(page, "Insert");
+    await page.keyboard.press("Control+Enter");
+    await dialog.waitFor({ state: "detached" });
     const id = await row(page, "Edsger").locator("td").first().innerText();
     const since = Date.UTC(2030, 0, 31, 12);
     assert.deepEqual(await query("customer", { id }), { id, name: "Edsger", plan: "pro", credit: 7, since, tags: ["a"] });
@@ -314,8 +315,7 @@ test("two groups", async (t) => {
     await visit(page, "Tables", "customers");
     await row(page, "Ada").waitFor();
     await field(page, "Partition").selectOption("acme");
-    await button(page, `Edit ${wile}`).waitFor();
-    await row(page, "Wile").getByRole("button", { name: "Edit" }).click();
+    await button(row(page, "Wile"), `Edit ${wile}`).click();
     await field(page.getByRole("dialog"), "credit").fill("77");
     await confirm(page, "Save");
     await says(row(page, "Wile").locator("td").nth(3), /^77$/);
@@ -391,6 +391,12 @@ test("a node with tokens", async (t) => {
     execFileSync(process.env.FLOWER, ["deploy", APP, "--admin-url", adminUrl, "--auth-dir", auth], { stdio: "pipe" });
     await mutate("addCustomer", { name: "Ada" });
     await row(page, "Ada").waitFor();
+  });
+
+  await t.test("a query's exception is shown, although clients do not get it", async () => {
+    await visit(page, "Functions", "broken");
+    await says(region(page, "Exception"), /out of petals/);
+    assert.doesNotMatch(await region(page, "Result").innerText(), /out of petals/);
   });
 
   await t.test("a token in the address signs in and is removed from it", async () => {

@@ -54,6 +54,10 @@ export const placeOrder = mutation({ args: { customer: t.id(customers), cents: t
 
 export const customer = query({ args: { id: t.id(customers) } }, (db, { id }) => db.customers.get(id));
 
+export const broken = query({ args: {} }, () => {
+  throw new Error("out of petals");
+});
+
 export const richest = query({ args: { n: t.int(1, 100).optional() } }, (db, { n }) =>
   db.balance.byValue
     .range()

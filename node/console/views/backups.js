@@ -1,11 +1,13 @@
 // Each group's recoverable window, with snapshots and restore drills on demand.
 /** @import { Group } from "../cluster.js" */
 /** @import { BackupJob, BackupStatus, Context } from "../types.js" */
-import { admin, pause } from "../api.js";
+import { ApiError, admin, pause } from "../api.js";
 import { groups, latest, onSample } from "../cluster.js";
 import { h, patch } from "../dom.js";
 import { bytes, duration, number, relative, time } from "../format.js";
 import { badge, card, code, empty, failure, heading, stat } from "../widgets.js";
+
+const RETRIES = 10;
 
 /** @typedef {{ verify: boolean, job?: BackupJob, error?: unknown }} Task */
 
@@ -40,12 +42,15 @@ async function start(group, verify, render) {
   const task = { verify };
   tasks.set(group, task);
   render();
+  let failures = 0;
   while (isRunning(task)) {
     const path = group === latest().local.identity.group ? "backup" : `groups/${group}/backup`;
     try {
       task.job = await admin(path, { name, verify });
+      failures = 0;
     } catch (error) {
-      task.error = error;
+      // The request is idempotent, so it can wait out an election.
+      if (!(error instanceof ApiError && error.problem.retryable) || ++failures > RETRIES) task.error = error;
     }
     render();
     await pause(1000);
@@ -88,7 +93,9 @@ const figures = ({ window, lastSnapshot, lastDrill, unarchivedMs }) =>
     window
       ? stat("Recoverable window", `Revisions ${number(window.earliestRevision)}–${number(window.latestRevision)}`, [time(window.earliestMs), " to", h("br"), time(window.latestMs)])
       : stat("Recoverable window", "None", "until the first snapshot"),
-    stat("Not yet archived", unarchivedMs === undefined ? "Unknown" : unarchivedMs ? duration(unarchivedMs) : "Nothing", "age of the oldest such write"),
+    unarchivedMs === 0
+      ? stat("Archive lag", "None", "every write can be restored")
+      : stat("Archive lag", unarchivedMs ? duration(unarchivedMs) : "Unknown", "age of the oldest unarchived write"),
     lastSnapshot
       ? stat("Last snapshot", relative(lastSnapshot.atMs), [`Revision ${number(lastSnapshot.revision)}, ${bytes(lastSnapshot.bytes)}`, h("br"), lastSnapshot.name ?? "scheduled"])
       : stat("Last snapshot", "None", ""),

@@ -103,7 +103,7 @@ function graph(context, { derived: name, key, why, content }) {
       { class: "graph padded" },
       column("Reads", reads.slice(0, LISTED).map((read) => readItem(context, read)), reads.length === 0 ? "Nothing." : unlisted),
       arrow(),
-      h("div", {}, h("h3", {}, "Value"), cell, muted(why)),
+      h("div", {}, h("h3", {}, "Value"), cell, muted(`Stored because ${why}.`)),
       arrow(),
       column("Read by", readers.map((reader) => cellItem(context, reader)), readers.length === 0 ? "No stored cell." : moreReaders && "More are not listed."),
     ),

@@ -147,7 +147,7 @@ function costMeter(context, query, signal, target) {
  * @param {Context} context
  * @param {QueryExplained} explained
  */
-function costCards(context, { micros, budgets, volatile, reads, moreReads }) {
+function costCards(context, { problem, micros, budgets, volatile, reads, moreReads }) {
   const meters = budgets.map(({ what, used, limit, setting }) => {
     const bar = meter(what[0].toUpperCase() + what.slice(1), used, limit, what.includes("bytes") ? bytes : number);
     bar.title = setting;
@@ -156,6 +156,8 @@ function costCards(context, { micros, budgets, volatile, reads, moreReads }) {
   const summary = [volatile && badge("Never cached", "warn"), muted(`${duration(micros / 1000)} without the cache`)];
   const list = h("ul", { class: "reads padded" }, reads.map((read) => readItem(context, read)));
   return [
+    // The result has only a request id, unless the node sends error details to clients.
+    problem?.code === "internal" && card("Exception", null, h("pre", { class: "json error" }, problem.detail)),
     budgets.length > 0 && card("Cost", summary, h("div", { class: "meters padded" }, meters)),
     reads.length > 0 && card("Reads", moreReads > 0 && muted(`${number(moreReads)} more are not listed`), list),
   ];

@@ -54,7 +54,7 @@ export function jobs(context) {
       `${job.attempts} of ${attempts}`,
       job.key ?? muted("–"),
       job.payload === null ? muted("–") : inline(job.payload),
-      h("span", { class: "error", title: job.error ?? "" }, clip(job.error ?? "", 200)),
+      h("div", { class: "wrap error", title: job.error ?? "" }, clip(job.error ?? "", 200)),
       h(
         "div",
         { class: "row-actions" },
@@ -91,7 +91,7 @@ export function jobs(context) {
   }
   // Due times and leases also change without a write.
   const reload = follow(context.signal, load, (error) => show(problem, failure(error)), () => String(latest().at));
-  return h("div", { class: "content" }, heading("Timers and queues", ["Partition ", code(context.partition)]), problem, summary, detail);
+  return h("div", { class: "content" }, heading("Timers and queues", "Pending and failed jobs of the selected partition."), problem, summary, detail);
 }
 
 /** @param {number | null} at */

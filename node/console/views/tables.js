@@ -29,6 +29,8 @@ function browser(context, name, schema) {
   const order = h("select", { "aria-label": "Order", onchange: pages.reset }, h("option", {}, "Newest first"), h("option", {}, "Oldest first"));
   /** @type {Row[]} */
   let rows = [];
+  /** @type {Row | undefined} The last version seen of the row that is being edited, which may leave the page. */
+  let editing;
   let subscription = new AbortController();
   context.signal.addEventListener("abort", () => subscription.abort());
 
@@ -40,6 +42,7 @@ function browser(context, name, schema) {
       /** @param {{ rows: Row[], cursor: string | null }} page */
       value(page) {
         rows = page.rows;
+        editing = rows.find((row) => row.id === editing?.id) ?? editing;
         pages.setNext(page.cursor);
         show(problem);
         patch(status, badge("Live", "good"), muted(count(rows.length, "row")));
@@ -54,8 +57,6 @@ function browser(context, name, schema) {
 
   /** @param {Values} change */
   const write = (change) => call(context.partition, "m", "__tables.write", { table: name, writes: [change] });
-  /** @param {string} id */
-  const current = (id) => rows.find((row) => row.id === id);
 
   function insert() {
     const form = editor(context, schema.fields);
@@ -64,9 +65,10 @@ function browser(context, name, schema) {
 
   /** @param {string} id */
   function edit(id) {
-    const opened = fieldsOf(current(id));
+    editing = rows.find((row) => row.id === id);
+    const opened = fieldsOf(editing);
     const form = editor(context, schema.fields, opened);
-    const submit = () => write({ op: "replace", id, row: merge(opened, form.read(), fieldsOf(current(id) ?? opened)) });
+    const submit = () => write({ op: "replace", id, row: merge(opened, form.read(), fieldsOf(editing)) });
     const links = derivedFrom(context.manifest, name).map((derived) =>
       h("a", { href: context.link("derived", derived.name, { key: JSON.stringify({ [derived.field]: id }) }) }, derived.name),
     );
