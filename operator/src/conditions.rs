@@ -200,6 +200,7 @@ reasons! {
     TlsUpdated,
     // Backups
     BackupInvalid,
+    EndUsersInvalid,
     Archived,
     WaitingForSnapshot,
     ArchivingFailed,
@@ -238,6 +239,7 @@ impl Reason {
                 | Self::GroupsInvalid
                 | Self::TlsInvalid
                 | Self::BackupInvalid
+                | Self::EndUsersInvalid
         )
     }
     /// A reason to wait that belongs to the normal course of things.

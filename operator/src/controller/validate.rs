@@ -237,7 +237,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         hibernated: spec.hibernated,
         tls: tls::settings(object, &name)?,
         mount_tls: spec.tls.is_some(),
-        end_users: spec.end_users.clone(),
+        end_users: end_users(spec)?,
         network_policy: spec.network_policy.clone(),
         operator_namespace: String::new(),
         backup: spec.backup.as_ref().map(backup::backup).transpose()?,
@@ -260,6 +260,17 @@ fn replicas(spec: &FlowerClusterSpec) -> Result<u32, Refusal> {
         );
     }
     Ok(spec.replicas.unsigned_abs())
+}
+
+fn end_users(spec: &FlowerClusterSpec) -> Result<Option<crd::end_users::EndUsers>, Refusal> {
+    let jwt = spec.end_users.as_ref().and_then(|users| users.jwt.as_ref());
+    if jwt.is_some_and(|jwt| jwt.jwks_url.is_some() == jwt.keys_secret_name.is_some()) {
+        return refuse(
+            Reason::EndUsersInvalid,
+            "spec.endUsers.jwt must set exactly one of jwksUrl and keysSecretName",
+        );
+    }
+    Ok(spec.end_users.clone())
 }
 
 fn groups(object: &FlowerCluster) -> Result<u32, Refusal> {
