@@ -134,7 +134,10 @@ export class Range {
  * `note` gets the entries that were visited, for what tracks its reads.
  */
 export function range({ name, source, fields, where = {}, numeric, note }) {
-  const test = matcher(fields, where, name);
+  const dateless = JSON.stringify(where, function (key, value) {
+    return this[key] instanceof Date ? this[key].getTime() : value;
+  });
+  const test = matcher(fields, JSON.parse(dateless), name);
   const spanning = !(fields[0] in where) || isOps(where[fields[0]]);
   return new Range({
     name,

@@ -231,6 +231,8 @@ mod tests {
             ],
         };
         let function = |kind, args| Function {
+            allow: None,
+            internal: false,
             kind,
             args,
             returns: None,
