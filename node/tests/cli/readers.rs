@@ -162,105 +162,125 @@ fn time_spellings() {
     }
 }
 
+/// Files with the start of their error, and a part of its advice.
+const INVALID: &[(&[u8], &str, &str)] = &[
+    (
+        b"name;at\n\nx;01/02/2024",
+        "line 3, column 2 (at)",
+        "--date-order",
+    ),
+    (
+        b"name;at\nx;1/2/2024\nx;1/13/2024\nx;13/1/2024",
+        "line 2, column 2",
+        "--date-order",
+    ),
+    (b"name;at\rx;45323", "line 2, column 2 (at)", "--time-unit"),
+    (
+        b"name;at\nx;2024-02-30",
+        "line 2, column 2 (at)",
+        "not a valid date",
+    ),
+    (
+        b"name;unitPrice\r\n\"a\r\nb\";1\r\nx;1.234",
+        "line 4, column 2",
+        "--decimal",
+    ),
+    (
+        b"name;count\nx;1.000",
+        "line 2, column 2 (count)",
+        "--decimal",
+    ),
+    (
+        b"name,count\nx,1.200",
+        "line 2, column 2 (count)",
+        "must be an integer",
+    ),
+    (
+        b"name,count\nx,9007199254740993",
+        "line 2, column 2",
+        "too large",
+    ),
+    (b"name,unitPrice\nx,12%", "line 2, column 2", "--percent"),
+    (b"name,unitPrice\nx,NaN", "line 2, column 2", "--null 'NaN'"),
+    (b"name,unitPrice,\nx,1,5,", "line 2, column 3", "quote"),
+    (
+        b"count,name\n1,\xcf\xe5\xeb\xe8",
+        "line 2, column 2 (name)",
+        "--encoding",
+    ),
+    (
+        b"name,cuont\nx,1",
+        "line 1, column 2 (cuont)",
+        "--column 'cuont=FIELD'",
+    ),
+    (
+        b"name,Name\nx,y",
+        "line 1, column 2 (Name)",
+        "--ignore-column",
+    ),
+    (b"tea,1\nmilk,2", "line 1", "--header-line"),
+    (
+        b"name,count\na,1\nb,2\nTotal,3",
+        "line 4, column count",
+        "--keep-totals",
+    ),
+    (
+        b"name,count,ok\na,1,y\nTotal,1,5",
+        "line 3, column 3",
+        "totals row, pass --skip-line 3",
+    ),
+    (
+        b"[{\"name\":\"a\"},{\"name\":null}]",
+        "line 1, item 2, column name",
+        "a value is required",
+    ),
+    (b"name\na\nname\nb", "line 3", "repeats the header"),
+    (b"name\n\"a\nb", "line 2, column 1", "closing quote"),
+    (
+        b"PK\x03\x04",
+        "the file is an Excel workbook",
+        "save it as CSV",
+    ),
+    (
+        b"[{\"name\":\"a\"},\n{\"name\":\"b\"}",
+        "line 2",
+        "end of the file",
+    ),
+    (b"\n{\"name\":\"a\",\n\"count\":}", "line 3", "invalid JSON"),
+    (
+        b"{\"name\":\"a\",\"name\":\"b\"}",
+        "line 1, column name",
+        "twice",
+    ),
+    (
+        b"{\"name\":\"a\",\"size\":1}",
+        "line 1, column size",
+        "--ignore-column",
+    ),
+];
+
 #[test]
 fn errors_name_the_line_the_column_and_the_remedy() {
     let endless = format!("name\n\"{}", "x".repeat(5 << 20));
-    let cases: [(&[u8], &str, &str); 24] = [
-        (
-            b"name;at\n\nx;01/02/2024",
-            "line 3, column 2 (at)",
-            "--date-order",
-        ),
-        (
-            b"name;at\nx;1/2/2024\nx;1/13/2024\nx;13/1/2024",
-            "line 2, column 2",
-            "--date-order",
-        ),
-        (b"name;at\rx;45323", "line 2, column 2 (at)", "--time-unit"),
-        (
-            b"name;at\nx;2024-02-30",
-            "line 2, column 2 (at)",
-            "not a valid date",
-        ),
-        (
-            b"name;unitPrice\r\n\"a\r\nb\";1\r\nx;1.234",
-            "line 4, column 2",
-            "--decimal",
-        ),
-        (
-            b"name;count\nx;1.000",
-            "line 2, column 2 (count)",
-            "--decimal",
-        ),
-        (
-            b"name,count\nx,1.200",
-            "line 2, column 2 (count)",
-            "must be an integer",
-        ),
-        (
-            b"name,count\nx,9007199254740993",
-            "line 2, column 2",
-            "too large",
-        ),
-        (b"name,unitPrice\nx,12%", "line 2, column 2", "--percent"),
-        (b"name,unitPrice\nx,NaN", "line 2, column 2", "--null 'NaN'"),
-        (b"name,unitPrice,\nx,1,5,", "line 2, column 3", "quote"),
-        (
-            b"count,name\n1,\xcf\xe5\xeb\xe8",
-            "line 2, column 2 (name)",
-            "--encoding",
-        ),
-        (
-            b"name,cuont\nx,1",
-            "line 1, column 2 (cuont)",
-            "--column 'cuont=FIELD'",
-        ),
-        (
-            b"name,Name\nx,y",
-            "line 1, column 2 (Name)",
-            "--ignore-column",
-        ),
-        (b"tea,1\nmilk,2", "line 1", "--header-line"),
-        (
-            b"name,count\na,1\nb,2\nTotal,3",
-            "line 4, column count",
-            "--keep-totals",
-        ),
-        (b"name\na\nname\nb", "line 3", "repeats the header"),
-        (b"name\n\"a\nb", "line 2, column 1", "closing quote"),
-        (
-            endless.as_bytes(),
-            "line 2, column 1",
-            "longer than 4.00 MiB",
-        ),
-        (
-            b"PK\x03\x04",
-            "the file is an Excel workbook",
-            "save it as CSV",
-        ),
-        (
-            b"[{\"name\":\"a\"},\n{\"name\":\"b\"}",
-            "line 2",
-            "end of the file",
-        ),
-        (b"\n{\"name\":\"a\",\n\"count\":}", "line 3", "invalid JSON"),
-        (
-            b"{\"name\":\"a\",\"name\":\"b\"}",
-            "line 1, column name",
-            "twice",
-        ),
-        (
-            b"{\"name\":\"a\",\"size\":1}",
-            "line 1, column size",
-            "--ignore-column",
-        ),
-    ];
-    for (file, place, remedy) in cases {
+    let endless = (
+        endless.as_bytes(),
+        "line 2, column 1",
+        "longer than 4.00 MiB",
+    );
+    for (file, place, remedy) in INVALID.iter().copied().chain([endless]) {
         let error = read(file, "").unwrap_err();
         assert!(
             error.starts_with(place) && error.contains(remedy),
             "{place}, {remedy}: {error}"
         );
+    }
+}
+
+#[test]
+fn a_line_number_does_not_select_several_rows() {
+    for flags in ["--skip-line 1", "--from-line 1"] {
+        let error = read(r#"[{"name":"a"},{"name":"b"}]"#, flags).unwrap_err();
+        assert!(error.contains("convert it to JSON Lines"), "{error}");
     }
 }
 

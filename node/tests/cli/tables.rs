@@ -25,7 +25,7 @@ struct Session {
 
 impl Session {
     fn start(app: &str, settings: &[(&str, &str)]) -> Self {
-        let mut dev = Dev::start_with_settings(app, None, Stdio::inherit(), settings);
+        let mut dev = Dev::start_with_settings(app, None, Stdio::null(), settings);
         dev.event("deployed");
         let dir = tempfile::tempdir().unwrap();
         Self { dev, dir }
@@ -246,37 +246,39 @@ async fn a_finished_import_is_repeated_only_on_request_or_into_an_empty_table() 
     assert_eq!(node.json("import --table people people.csv")["inserted"], 3);
 }
 
+/// Text that could become a formula, or change on its way through CSV.
+const AWKWARD_TEXTS: [&str; 23] = [
+    "=1+1",
+    "+1",
+    "-1",
+    "@SUM(A1)",
+    " =1",
+    "\t=1",
+    "\r=1",
+    "'=1",
+    "'",
+    "'tis",
+    "",
+    " ",
+    " pad ",
+    "a,b;c",
+    "say \"hi\"",
+    "two\r\nlines\n",
+    "007",
+    "5",
+    "null",
+    "\"q\"",
+    "Total",
+    "\u{fffd}🌸",
+    "\u{1b}[2J\u{9b}31m\u{7f}",
+];
+
 #[test]
 fn an_export_has_no_formulas_and_imports_back_unchanged() {
     let node = Session::fixture();
-    let texts = [
-        "=1+1",
-        "+1",
-        "-1",
-        "@SUM(A1)",
-        " =1",
-        "\t=1",
-        "\r=1",
-        "'=1",
-        "'",
-        "'tis",
-        "",
-        " ",
-        " pad ",
-        "a,b;c",
-        "say \"hi\"",
-        "two\r\nlines\n",
-        "007",
-        "5",
-        "null",
-        "\"q\"",
-        "Total",
-        "\u{fffd}🌸",
-        "\u{1b}[2J\u{9b}31m\u{7f}",
-    ];
     let text_row =
         |text| json!({ "text": text, "note": text, "extra": text, "either": text, "tags": [text] });
-    let mut rows = texts.map(text_row).to_vec();
+    let mut rows = AWKWARD_TEXTS.map(text_row).to_vec();
     rows.extend([
         json!({ "text": "", "amount": 1.234, "at": 0, "on": false, "size": "-", "either": -5 }),
         json!({ "text": "", "amount": -1e300, "at": -1, "size": "s", "extra": { "a": [null, 1e21] } }),
@@ -288,7 +290,7 @@ fn an_export_has_no_formulas_and_imports_back_unchanged() {
     node.text("import --table values in.json");
     let stored = node.rows("values");
     assert_eq!(stored.len(), rows.len());
-    for (stored, text) in stored.iter().zip(texts) {
+    for (stored, text) in stored.iter().zip(AWKWARD_TEXTS) {
         assert_eq!(
             (&stored["note"], &stored["size"]),
             (&json!(text), &json!("S"))

@@ -60,12 +60,7 @@ impl Import<'_> {
             let bar = progress::rows("importing", rows);
             let rows = source.rows().map_err(|e| self.rejected(&e.to_string()))?;
             let mut upload = Upload::new(&remote, self.table, rows, self.write.again, bar);
-            let result = tokio::select! {
-                result = upload.run() => result,
-                () = interrupt() => Err(Failure::here("interrupted")),
-            };
-            result.map_err(|failure| upload.stopped(failure))?;
-            report = upload.report;
+            report = upload.run(interrupt()).await?;
         }
         match output {
             Output::Text => print::line(self.summary(rows, report)),
@@ -93,7 +88,8 @@ impl Import<'_> {
         bar.set_message("validating");
         let mut unique = UniqueValues::default();
         let (mut rows, mut invalid, mut errors) = (0, 0, Vec::new());
-        for row in source.rows().map_err(fatal)? {
+        let mut reader = source.rows().map_err(fatal)?;
+        for row in &mut reader {
             rows += 1;
             let checked = row.and_then(|row| {
                 self.check_size(&row)?;
@@ -106,6 +102,8 @@ impl Import<'_> {
                 }
             }
         }
+        let broken = reader.is_broken();
+        drop(reader);
         bar.finish_and_clear();
         if invalid == 0 {
             return Ok((source, rows));
@@ -113,7 +111,9 @@ impl Import<'_> {
         if invalid > errors.len() {
             errors.push(format!("and {} more", invalid - errors.len()));
         }
-        errors.push("Correct the file, or leave a row out with --skip-line LINE.".to_owned());
+        if !broken {
+            errors.push("Correct the file, or leave a row out with --skip-line LINE.".to_owned());
+        }
         Err(self.rejected(&errors.join("\n  ")))
     }
 
@@ -127,7 +127,7 @@ impl Import<'_> {
             "the row has {size} bytes and the limit is {limit}; if the node has a higher \
              FLOWER_LIMIT_RECORD, pass it as --max-row-size"
         );
-        Err(Invalid::at(row.line, why))
+        Err(Invalid::at(row.position, why))
     }
 
     fn rejected(&self, why: &str) -> Failure {
@@ -193,10 +193,10 @@ impl UniqueValues {
             if let Some(first) = self.0.get(&hash) {
                 let fields = index.on.join(" and ");
                 let why = format!("has the same {fields} as line {first}, but {name} is unique");
-                return Err(Invalid::at(row.line, why));
+                return Err(Invalid::at(row.position, why));
             }
             if self.0.len() < UNIQUE_VALUES {
-                self.0.insert(hash, row.line);
+                self.0.insert(hash, row.position.line);
             }
         }
         Ok(())

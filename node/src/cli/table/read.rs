@@ -27,11 +27,33 @@ use totals::Totals;
 /// The most text that one row may take in a file. It bounds the memory of a reader.
 const MAX_ROW_BYTES: usize = 4 << 20;
 
+/// Where a row starts in its file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Position {
+    /// Counted from 1.
+    pub line: u64,
+    /// The row's number in a JSON array, which may have all its rows on one line.
+    pub item: Option<u64>,
+}
+
+impl From<u64> for Position {
+    fn from(line: u64) -> Self {
+        Self { line, item: None }
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}", self.line)?;
+        self.item.map_or(Ok(()), |item| write!(f, ", item {item}"))
+    }
+}
+
 /// A row that fits the table's types.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Row {
-    /// The line on which it starts, counted from 1.
-    pub line: u64,
+    /// Where it starts.
+    pub position: Position,
     /// An object with its fields.
     pub value: Value,
 }
@@ -39,7 +61,7 @@ pub struct Row {
 /// Why a row or a whole file cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invalid {
-    line: Option<u64>,
+    position: Option<Position>,
     column: Option<String>,
     why: String,
 }
@@ -47,15 +69,15 @@ pub struct Invalid {
 impl Invalid {
     fn file(why: impl Into<String>) -> Self {
         Self {
-            line: None,
+            position: None,
             column: None,
             why: why.into(),
         }
     }
 
-    pub(super) fn at(line: u64, why: impl Into<String>) -> Self {
+    pub(super) fn at(position: impl Into<Position>, why: impl Into<String>) -> Self {
         Self {
-            line: Some(line),
+            position: Some(position.into()),
             ..Self::file(why)
         }
     }
@@ -73,9 +95,9 @@ impl Invalid {
 
 impl fmt::Display for Invalid {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.line, &self.column) {
-            (Some(line), Some(column)) => write!(f, "line {line}, column {column}: ")?,
-            (Some(line), None) => write!(f, "line {line}: ")?,
+        match (self.position, &self.column) {
+            (Some(position), Some(column)) => write!(f, "{position}, column {column}: ")?,
+            (Some(position), None) => write!(f, "{position}: ")?,
             (None, _) => {}
         }
         f.write_str(&self.why)
@@ -160,7 +182,8 @@ impl<'a> Source<'a> {
             source: self,
             converter: Converter::new(self.options, delimiter, self.evidence),
             totals: Totals::default(),
-            ended: false,
+            previous_line: 0,
+            broken: false,
         })
     }
 }
@@ -176,10 +199,16 @@ pub struct Rows<'a> {
     records: Records<'a>,
     converter: Converter<'a>,
     totals: Totals,
-    ended: bool,
+    previous_line: u64,
+    broken: bool,
 }
 
 impl Rows<'_> {
+    /// Whether a syntax error has ended the file early.
+    pub(super) fn is_broken(&self) -> bool {
+        self.broken
+    }
+
     /// The outer error ends the file; the inner one concerns one row.
     fn read(&mut self) -> Result<Option<Result<Row, Invalid>>, Invalid> {
         let Source {
@@ -189,15 +218,15 @@ impl Rows<'_> {
             ..
         } = self.source;
         loop {
-            let (line, value) = match &mut self.records {
+            let (position, value) = match &mut self.records {
                 Records::Json(reader) => {
                     let Some(record) = reader.next()? else {
                         return Ok(None);
                     };
                     let value = record.members(input).and_then(|members| {
-                        columns::from_object(table, &mut self.converter, record.line, members)
+                        columns::from_object(table, &mut self.converter, record.position, members)
                     });
-                    (record.line, value)
+                    (record.position, value)
                 }
                 Records::Delimited(reader, layout) => {
                     let Some(record) = reader.next()? else {
@@ -210,13 +239,19 @@ impl Rows<'_> {
                         .columns
                         .row(table, &mut self.converter, input, &record);
                     if !options.keep_totals && !options.skip_line.contains(&record.line) {
-                        value = value.and_then(|value| self.totals.check(&record, value));
+                        value = self.totals.check(&record, value);
                     }
-                    (record.line, value)
+                    (record.line.into(), value)
                 }
             };
+            let line = position.line;
+            if std::mem::replace(&mut self.previous_line, line) == line && options.names(line) {
+                let why = "--skip-line and --from-line cannot select among the rows of one line; \
+                           edit the file, or convert it to JSON Lines with `jq -c '.[]'`";
+                return Err(Invalid::at(line, why));
+            }
             if options.includes(line) {
-                return Ok(Some(value.map(|value| Row { line, value })));
+                return Ok(Some(value.map(|value| Row { position, value })));
             }
         }
     }
@@ -226,11 +261,11 @@ impl Iterator for Rows<'_> {
     type Item = Result<Row, Invalid>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        if self.ended {
+        if self.broken {
             return None;
         }
         self.read().unwrap_or_else(|error| {
-            self.ended = true;
+            self.broken = true;
             Some(Err(error))
         })
     }

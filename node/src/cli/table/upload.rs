@@ -8,18 +8,18 @@
 //!
 //! Rejected batches leave receipts too, so each link of the chain has numbered attempts.
 
-use std::{cmp::Reverse, collections::VecDeque};
+use std::{cell::Cell, cmp::Reverse, collections::VecDeque, time::Duration};
 
 use flower_api::{
     admin::AdminError,
-    wire::{ReadClass, code},
+    wire::{Outcome, ReadClass, code},
 };
 use indicatif::ProgressBar;
 use sha2::{Digest, Sha256};
 
 use super::{
     Remote, counted,
-    read::Rows,
+    read::{Position, Rows},
     remote::{PageRequest, Receipt, error_code},
 };
 use crate::cli::Failure;
@@ -28,6 +28,8 @@ use crate::cli::Failure;
 const BATCH_ROWS: usize = 1_000;
 /// No more rows are added to a batch of this size.
 const BATCH_BYTES: usize = 256 << 10;
+/// How long an interrupted import waits for the outcome of its last batch.
+const GRACE: Duration = Duration::from_secs(3);
 const INVALID_ROW: &str = "fault:invalid-row";
 /// Errors that depend on the rows of a batch. Halving it avoids them or finds the row.
 const BATCH_ERRORS: [&str; 9] = [
@@ -49,7 +51,7 @@ pub(super) struct Report {
 }
 
 struct Pending {
-    line: u64,
+    position: Position,
     json: String,
 }
 
@@ -64,7 +66,9 @@ pub(super) struct Upload<'a> {
     /// The current link of the chain of keys.
     link: String,
     batch_rows: usize,
-    pub report: Report,
+    /// Whether the outcome of the last batch is unknown.
+    in_doubt: bool,
+    report: Report,
 }
 
 impl<'a> Upload<'a> {
@@ -84,11 +88,29 @@ impl<'a> Upload<'a> {
             pending: VecDeque::new(),
             link: String::new(),
             batch_rows: BATCH_ROWS,
+            in_doubt: false,
             report: Report::default(),
         }
     }
 
-    pub async fn run(&mut self) -> Result<(), Failure> {
+    /// Writes all rows, or stops after the current batch once `interrupt` completes.
+    pub async fn run(&mut self, interrupt: impl Future<Output = ()>) -> Result<Report, Failure> {
+        let stop = Cell::new(false);
+        let deadline = async {
+            interrupt.await;
+            stop.set(true);
+            tokio::time::sleep(GRACE).await;
+        };
+        let result = tokio::select! {
+            result = self.write_all(&stop) => result,
+            () = deadline => Err(Failure::here("interrupted")),
+        };
+        result
+            .map(|()| self.report)
+            .map_err(|failure| self.stopped(failure))
+    }
+
+    async fn write_all(&mut self, stop: &Cell<bool>) -> Result<(), Failure> {
         self.fill()?;
         let Some(first) = self.pending.front() else {
             return Ok(());
@@ -96,6 +118,9 @@ impl<'a> Upload<'a> {
         self.link = digest(self.table, &first.json);
         let mut free_attempt = None;
         while !self.pending.is_empty() {
+            if stop.get() {
+                return Err(Failure::here("interrupted"));
+            }
             free_attempt = match free_attempt {
                 None => self.resume().await?,
                 Some(attempt) => self.write(attempt).await?.then_some(0),
@@ -106,8 +131,8 @@ impl<'a> Upload<'a> {
     }
 
     /// Adds the position and the way to resume to a failure.
-    pub fn stopped(&self, failure: Failure) -> Failure {
-        let Some(Pending { line, .. }) = self.pending.front() else {
+    fn stopped(&self, failure: Failure) -> Failure {
+        let Some(Pending { position, .. }) = self.pending.front() else {
             return failure;
         };
         let done = counted(self.done(), "row");
@@ -115,11 +140,19 @@ impl<'a> Upload<'a> {
             true => "run the command without --again",
             false => "run the same command",
         };
+        let advice = if self.in_doubt {
+            "The batch that starts there may have been written. ".to_owned()
+        } else if !BATCH_ERRORS.iter().any(|code| failure.is(code)) {
+            String::new()
+        } else if position.item.is_some() {
+            "Correct or remove this row. ".to_owned()
+        } else {
+            format!("Correct this row, or add --skip-line {}. ", position.line)
+        };
         failure.reworded(|why| {
             format!(
-                "the import stopped at line {line}, after {done}: {why}\n  \
-                 To resume without duplicates, {resume}. If this row is at fault, correct it \
-                 first or add --skip-line {line}."
+                "the import stopped at {position}, after {done}: {why}\n  \
+                 {advice}To resume without duplicates, {resume}."
             )
         })
     }
@@ -135,9 +168,9 @@ impl<'a> Upload<'a> {
             let row = row.map_err(|error| {
                 Failure::here(format!("the file changed after it was validated: {error}"))
             })?;
-            let (line, json) = (row.line, row.value.to_string());
+            let (position, json) = (row.position, row.value.to_string());
             bytes += json.len();
-            self.pending.push_back(Pending { line, json });
+            self.pending.push_back(Pending { position, json });
         }
         Ok(())
     }
@@ -197,7 +230,16 @@ impl<'a> Upload<'a> {
     async fn write(&mut self, attempt: usize) -> Result<bool, Failure> {
         let key = self.key(attempt);
         let count = self.batch_rows.min(self.pending.len());
-        let error = match self.send(&key, count).await {
+        self.in_doubt = true;
+        let sent = self.send(&key, count).await;
+        self.in_doubt = match &sent {
+            Ok(_) => false,
+            Err(AdminError::Refused(problem)) => {
+                problem.outcome == Outcome::Unknown || problem.retryable
+            }
+            Err(_) => true,
+        };
+        let error = match sent {
             Ok(revision) => {
                 self.report.inserted += count as u64;
                 self.advance(&key, revision, count);

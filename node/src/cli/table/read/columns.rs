@@ -3,7 +3,9 @@
 use flower_api::manifest::{FieldType, Table};
 use serde_json::{Map, Value};
 
-use super::{Invalid, Options, convert::Converter, delimited::Record, input::Input, shown};
+use super::{
+    Invalid, Options, Position, convert::Converter, delimited::Record, input::Input, shown,
+};
 use crate::cli::{print, table::types::is_optional};
 
 enum Target {
@@ -228,10 +230,11 @@ impl Columns {
 pub(super) fn from_object(
     table: &Table,
     converter: &mut Converter,
-    line: u64,
+    position: Position,
     members: Vec<(String, Value)>,
 ) -> Result<Value, Invalid> {
-    let error = |name: &str, why: String| Invalid::at(line, why).in_column(print::brief(name, 40));
+    let error =
+        |name: &str, why: String| Invalid::at(position, why).in_column(print::brief(name, 40));
     let mut given = vec![None; table.fields.len()];
     for (name, value) in members {
         match target(table, converter.options, name.trim(), None) {

@@ -229,8 +229,8 @@ fn json_or_text(text: &str) -> Result<Value, String> {
 fn checked(ty: &FieldType, value: Option<Value>) -> Result<Option<Value>, String> {
     let mut value = match value {
         None | Some(Value::Null) if is_optional(ty) => return Ok(None),
-        None => return Err("a value is required".to_owned()),
-        Some(value) => value,
+        Some(value) if !value.is_null() || fits(ty, &value) => value,
+        _ => return Err("a value is required".to_owned()),
     };
     normalize(&mut value)?;
     match mismatch(ty, &value) {

@@ -9,14 +9,14 @@ use serde::{
 use serde_json::Value;
 
 use super::{
-    Invalid, MAX_ROW_BYTES,
+    Invalid, MAX_ROW_BYTES, Position,
     input::{Input, Text},
     shown,
 };
 
 /// The text of one object.
 pub(super) struct Record {
-    pub line: u64,
+    pub position: Position,
     bytes: Vec<u8>,
 }
 
@@ -25,14 +25,15 @@ impl Record {
     pub fn members(&self, input: &Input) -> Result<Vec<(String, Value)>, Invalid> {
         let text = input
             .checked(&self.bytes)
-            .map_err(|why| Invalid::at(self.line, why))?;
+            .map_err(|why| Invalid::at(self.position, why))?;
         let members = serde_json::Deserializer::from_str(text).deserialize_map(Members);
         members.map_err(|error| {
             // The parser counts lines from the start of the object.
             let message = error.to_string();
             let why = message.split(" at line ").next().unwrap_or_default();
-            let line = self.line + (error.line() as u64).saturating_sub(1);
-            Invalid::at(line, format!("invalid JSON: {why}"))
+            let mut position = self.position;
+            position.line += (error.line() as u64).saturating_sub(1);
+            Invalid::at(position, format!("invalid JSON: {why}"))
         })
     }
 }
@@ -63,12 +64,16 @@ enum State {
 pub(super) struct Reader<'a> {
     text: Text<'a>,
     state: State,
+    items: u64,
 }
 
 impl<'a> Reader<'a> {
     pub fn new(text: Text<'a>) -> Self {
-        let state = State::Start;
-        Self { text, state }
+        Self {
+            text,
+            state: State::Start,
+            items: 0,
+        }
     }
 
     pub fn next(&mut self) -> Result<Option<Record>, Invalid> {
@@ -113,7 +118,12 @@ impl<'a> Reader<'a> {
 
     /// Reads up to the brace that closes the object.
     fn object(&mut self) -> Result<Record, Invalid> {
-        let (line, mut bytes) = (self.text.line, Vec::new());
+        self.items += 1;
+        let position = Position {
+            line: self.text.line,
+            item: (self.state == State::AfterItem).then_some(self.items),
+        };
+        let mut bytes = Vec::new();
         let (mut depth, mut in_string, mut escaped) = (0, false, false);
         while let Some(byte) = self.text.next()? {
             bytes.push(byte);
@@ -127,14 +137,14 @@ impl<'a> Reader<'a> {
                 _ => {}
             }
             if depth == 0 {
-                return Ok(Record { line, bytes });
+                return Ok(Record { position, bytes });
             }
             if bytes.len() > MAX_ROW_BYTES {
                 let advice = "the file must be an array of rows, or have one row on each line";
-                return Err(Invalid::too_long(line, advice));
+                return Err(Invalid::too_long(position.line, advice));
             }
         }
         let why = "invalid JSON: the object lacks a closing quote or brace";
-        Err(Invalid::at(line, why))
+        Err(Invalid::at(position, why))
     }
 }

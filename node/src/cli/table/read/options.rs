@@ -57,6 +57,10 @@ pub struct Options {
 }
 
 impl Options {
+    pub(super) fn names(&self, line: u64) -> bool {
+        self.from_line == Some(line) || self.skip_line.contains(&line)
+    }
+
     pub(super) fn includes(&self, line: u64) -> bool {
         line >= self.from_line.unwrap_or(0) && !self.skip_line.contains(&line)
     }
