@@ -33,15 +33,17 @@ pub(super) fn encoder<'js>(ctx: &Ctx<'js>) -> Result<Function<'js>, Error> {
 /// An object's class and the address of its prototype.
 type Kind = (qjs::JSClassID, Option<usize>);
 
+fn class(object: &Object<'_>) -> qjs::JSClassID {
+    // SAFETY: the object is live.
+    unsafe { qjs::JS_GetClassID(object.as_raw()) }
+}
+
+/// Must not be called on a proxy, whose trap would run.
 fn kind(object: &Object<'_>) -> Kind {
-    // SAFETY: both values are live objects, and the address is only compared.
-    unsafe {
-        let address = |prototype: Object<'_>| qjs::JS_VALUE_GET_PTR(prototype.as_raw()) as usize;
-        (
-            qjs::JS_GetClassID(object.as_raw()),
-            object.get_prototype().map(address),
-        )
-    }
+    // SAFETY: the prototype is a live object, and its address is only compared.
+    let address =
+        |prototype: Object<'_>| unsafe { qjs::JS_VALUE_GET_PTR(prototype.as_raw()) as usize };
+    (class(object), object.get_prototype().map(address))
 }
 
 struct Encoder {
@@ -63,7 +65,9 @@ impl Encoder {
             self.string(value)
         } else if value.is_null() || value.is_bool() {
             serde_json::to_writer(&mut self.out, &value.as_bool()).ok()
-        } else if kind(value.as_object()?) == self.plain {
+        } else if class(value.as_object()?) == self.plain.0
+            && kind(value.as_object()?) == self.plain
+        {
             self.object(value, depth)
         } else {
             self.array(value.as_array()?, depth)
@@ -187,6 +191,7 @@ mod tests {
         let values = r#"0.5, NaN, Infinity, 1e21, 1n, "\ud800", [, 1], { a: undefined }, new Date(0), new Map(),
             new (class {})(), () => {}, { get a() { return calls++; } }, Object.assign([], { toJSON: () => calls++ }),
             Object.defineProperty({}, "a", { value: 1 }), Object.setPrototypeOf(new Number(1), Object.prototype),
+            new Proxy({}, { getPrototypeOf: () => (calls++, null) }), new Proxy([], {}),
             ((a) => (a.a = a))({}), Array(2 ** 32 - 1), "x".repeat(9000)"#;
         check(values, "encode(v) === undefined && calls === 0");
     }
