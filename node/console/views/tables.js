@@ -29,8 +29,6 @@ function browser(context, name, schema) {
   const order = h("select", { "aria-label": "Order", onchange: pages.reset }, h("option", {}, "Newest first"), h("option", {}, "Oldest first"));
   /** @type {Row[]} */
   let rows = [];
-  /** @type {Row | undefined} The last version seen of the row that is being edited, which may leave the page. */
-  let editing;
   let subscription = new AbortController();
   context.signal.addEventListener("abort", () => subscription.abort());
 
@@ -42,7 +40,6 @@ function browser(context, name, schema) {
       /** @param {{ rows: Row[], cursor: string | null }} page */
       value(page) {
         rows = page.rows;
-        editing = rows.find((row) => row.id === editing?.id) ?? editing;
         pages.setNext(page.cursor);
         show(problem);
         patch(status, badge("Live", "good"), muted(count(rows.length, "row")));
@@ -65,10 +62,9 @@ function browser(context, name, schema) {
 
   /** @param {string} id */
   function edit(id) {
-    editing = rows.find((row) => row.id === id);
-    const opened = fieldsOf(editing);
+    const opened = fieldsOf(rows.find((row) => row.id === id));
     const form = editor(context, schema.fields, opened);
-    const submit = () => write({ op: "replace", id, row: merge(opened, form.read(), fieldsOf(editing)) });
+    const submit = () => write({ op: "patch", id, ...changes(opened, form.read()) });
     const links = derivedFrom(context.manifest, name).map((derived) =>
       h("a", { href: context.link("derived", derived.name, { key: JSON.stringify({ [derived.field]: id }) }) }, derived.name),
     );
@@ -120,16 +116,13 @@ function browser(context, name, schema) {
 const fieldsOf = (row = {}) => Object.fromEntries(Object.entries(row).filter(([name]) => name !== "id"));
 
 /**
- * Applies the user's changes to the latest version of a row, so that saving does not undo what the
- * application wrote to other fields meanwhile.
+ * The fields that the user changed, so that saving keeps what the application wrote to the others.
  * @param {Values} opened
  * @param {Values} edited
- * @param {Values} latest
  */
-function merge(opened, edited, latest) {
-  const names = Object.keys({ ...opened, ...edited });
-  const changed = names.filter((name) => JSON.stringify(opened[name]) !== JSON.stringify(edited[name]));
-  return { ...latest, ...Object.fromEntries(changed.map((name) => [name, edited[name]])) };
+function changes(opened, edited) {
+  const changed = Object.entries(edited).filter(([name, value]) => JSON.stringify(opened[name]) !== JSON.stringify(value));
+  return { row: Object.fromEntries(changed), remove: Object.keys(opened).filter((name) => edited[name] === undefined) };
 }
 
 /**

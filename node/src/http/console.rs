@@ -26,7 +26,10 @@ use super::{
     admin::{BODY, answer, internal},
     problem::malformed,
 };
-use crate::{cluster::groups::unavailable, env::Mono, group::service::Service};
+use crate::{
+    cluster::groups::unavailable, env::Mono, group::service::Service,
+    partition::write::route::admin_address,
+};
 
 macro_rules! embed {
     ($($name:literal),* $(,)?) => {
@@ -158,9 +161,7 @@ fn known_nodes(report: &Report, admin_above_peer: i32) -> Vec<(GroupId, Option<M
     let own = report.identity.group;
     let members = report.configuration.iter().flat_map(|all| &all.members);
     let members = members.filter_map(|(member, peer)| {
-        let (host, port) = peer.rsplit_once(':')?;
-        let port = i32::from(port.parse::<u16>().ok()?) + admin_above_peer;
-        Some((own, Some(*member), format!("{host}:{port}")))
+        Some((own, Some(*member), admin_address(peer, admin_above_peer)?))
     });
     let groups = report.partitioning.iter().flat_map(|all| &all.groups);
     let others = groups.filter(|one| one.group != own).flat_map(|one| {

@@ -11,9 +11,10 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
     let optional = |inner| json!({ "type": "optional", "inner": inner });
     let record = |fields| json!({ "type": "record", "fields": fields });
     let write = record(json!([
-        ["op", { "type": "oneOf", "values": ["insert", "replace", "delete"] }],
+        ["op", { "type": "oneOf", "values": ["insert", "patch", "replace", "delete"] }],
         ["id", optional(of("text"))],
         ["row", optional(of("json"))],
+        ["remove", optional(json!({ "type": "list", "item": of("text") }))],
     ]));
     let declarations = json!({
         "__tables.page": {

@@ -476,10 +476,11 @@
     };
     handlers["__tables.write"] = (tx, { table, writes }) => {
       const rows = open(tx, table);
-      return writes.map(({ op, id, row }, index) => {
+      return writes.map(({ op, id, row, remove }, index) => {
         try {
           if (op === "insert") return rows.insert(row);
-          if (op === "replace") rows.replace(id, row);
+          if (op === "patch") rows.patch(id, { ...row, ...Object.fromEntries((remove ?? []).map((field) => [field])) });
+          else if (op === "replace") rows.replace(id, row);
           else rows.delete(id);
           return id;
         } catch (error) {

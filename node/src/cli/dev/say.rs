@@ -194,9 +194,7 @@ fn example(of: &FieldType) -> Value {
         FieldType::OneOf { values } => json!(values.first()),
         FieldType::List { item, .. } => json!([example(item)]),
         FieldType::Record { fields } => {
-            let given = fields
-                .iter()
-                .filter(|(_, t)| t.required() == t);
+            let given = fields.iter().filter(|(_, t)| t.required() == t);
             given
                 .map(|(name, t)| (name.clone(), example(t)))
                 .collect::<serde_json::Map<_, _>>()

@@ -381,7 +381,7 @@ fn onward(
 
 /// The admin API of the node with this peer address: its port is as far above the peers' as it
 /// is here.
-fn admin_address(peer: &str, above: i32) -> Option<String> {
+pub(crate) fn admin_address(peer: &str, above: i32) -> Option<String> {
     let (host, port) = peer.rsplit_once(':')?;
     let port = i32::from(port.parse::<u16>().ok()?).checked_add(above)?;
     let port = u16::try_from(port).ok().filter(|port| *port > 0)?;

@@ -128,7 +128,18 @@ fn table_functions_need_the_admin_token_and_are_atomic() {
         "__tables.page",
         json!({ "table": "words", "desc": true, "size": 1 }),
     );
+    let id = &page["rows"][0]["id"];
     assert_eq!(page["rows"][0]["text"], "c");
+    let patches = json!([
+        { "op": "patch", "id": id, "row": { "tags": [1] } },
+        { "op": "patch", "id": id, "row": { "text": "d" }, "remove": ["tags"] },
+    ]);
+    world.isolate.set_caller(Caller::Admin);
+    world.mutate(
+        "__tables.write",
+        json!({ "table": "words", "writes": patches }),
+    );
+    assert_eq!(world.query("list", json!({}))["words"], "abd");
     world.isolate.set_caller(Caller::Admin);
     assert_eq!(
         world
