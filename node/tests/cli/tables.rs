@@ -235,7 +235,21 @@ async fn a_finished_import_is_repeated_only_on_request_or_into_an_empty_table() 
     }
     node.write("other.csv", "text\na\nc\n");
     assert_eq!(node.json("import --table values other.csv")["inserted"], 2);
+    node.write("values.csv", "text\nx\nb\ny\n");
+    node.fails(
+        "import --table values values.csv",
+        1,
+        &["earlier import of this file", "--again"],
+    );
     assert_eq!(node.rows("values").len(), 6);
+    assert_eq!(
+        node.json("import --table values values.csv --from-line 4")["inserted"],
+        1
+    );
+    assert_eq!(
+        node.json("import --table values values.csv --again")["inserted"],
+        3
+    );
 
     node.write("people.csv", people(3).0);
     node.text("import --table people people.csv");

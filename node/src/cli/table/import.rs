@@ -60,6 +60,9 @@ impl Import<'_> {
             let bar = progress::rows("importing", rows);
             let rows = source.rows().map_err(|e| self.rejected(&e.to_string()))?;
             let mut upload = Upload::new(&remote, self.table, rows, self.write.again, bar);
+            if self.file != Path::new("-") && self.read.from_line.is_none() {
+                upload.guard_file(&self.file.canonicalize().unwrap_or(self.file.into()));
+            }
             report = upload.run(interrupt()).await?;
         }
         match output {

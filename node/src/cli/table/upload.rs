@@ -7,8 +7,11 @@
 //! may be edited from the line where the import stopped.
 //!
 //! Rejected batches leave receipts too, so each link of the chain has numbered attempts.
+//!
+//! A changed flag or an edit near the start of the file starts a new chain. To notice that, an
+//! import also leaves the receipt of an empty write under a key that derives from the file's path.
 
-use std::{cell::Cell, cmp::Reverse, collections::VecDeque, time::Duration};
+use std::{cell::Cell, cmp::Reverse, collections::VecDeque, path::Path, time::Duration};
 
 use flower_api::{
     admin::AdminError,
@@ -62,6 +65,8 @@ pub(super) struct Upload<'a> {
     bar: ProgressBar,
     /// Whether to disregard earlier imports of the same rows.
     again: bool,
+    /// The key that marks the file as imported, until this run has used it.
+    file_key: Option<String>,
     pending: VecDeque<Pending>,
     /// The current link of the chain of keys.
     link: String,
@@ -85,12 +90,19 @@ impl<'a> Upload<'a> {
             rows,
             bar,
             again,
+            file_key: None,
             pending: VecDeque::new(),
             link: String::new(),
             batch_rows: BATCH_ROWS,
             in_doubt: false,
             report: Report::default(),
         }
+    }
+
+    /// Refuses to start over if rows from this file have been imported before.
+    pub fn guard_file(&mut self, path: &Path) {
+        let name = digest(self.table, &path.to_string_lossy());
+        self.file_key = Some(format!("import-file-{name}"));
     }
 
     /// Writes all rows, or stops after the current batch once `interrupt` completes.
@@ -125,9 +137,29 @@ impl<'a> Upload<'a> {
                 None => self.resume().await?,
                 Some(attempt) => self.write(attempt).await?.then_some(0),
             };
+            if self.done() == 0 {
+                self.check_new_file().await?;
+            } else if let Some(key) = self.file_key.take() {
+                self.remote
+                    .insert(self.table, std::iter::empty(), &key)
+                    .await?;
+            }
             self.fill()?;
         }
         Ok(())
+    }
+
+    async fn check_new_file(&self) -> Result<(), Failure> {
+        let Some(key) = self.file_key.as_ref().filter(|_| !self.again) else {
+            return Ok(());
+        };
+        if self.remote.receipt(key).await?.is_none() || self.table_is_empty().await? {
+            return Ok(());
+        }
+        Err(Failure::here(
+            "an earlier import of this file wrote different rows, because the file or the flags \
+             have changed; pass --from-line LINE to insert the rows from a line on, or --again for all",
+        ))
     }
 
     /// Adds the position and the way to resume to a failure.

@@ -32,7 +32,7 @@ pub struct Options {
     pub(super) skip_line: Vec<u64>,
     /// Leave out the rows above this line.
     #[arg(long, value_name = "LINE")]
-    pub(super) from_line: Option<u64>,
+    pub(in crate::cli::table) from_line: Option<u64>,
     /// Import a row even if it looks like the total of the rows above.
     #[arg(long)]
     pub(super) keep_totals: bool,
