@@ -519,6 +519,10 @@ class Client {
       });
     }
     const token = await (this.#refreshing ?? this.#userToken({ refresh }));
+    // A node without authentication would give any other value full access.
+    if (token && !(typeof token === "string" && /^[\w-]+\.[\w-]+\.[\w-]*$/.test(token.trim()))) {
+      throw new TypeError("userToken must be a JWT, or null for an anonymous caller");
+    }
     return token ? `Bearer ${token}` : ANONYMOUS;
   }
 

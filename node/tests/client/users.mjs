@@ -220,4 +220,10 @@ await test("a key file is reloaded, and each caller has its own quota", async ()
   assert.match(await stream.text(), /unauthenticated/);
 });
 
+await test("a user token that is not a JWT is never sent", async () => {
+  for (const userToken of ["undefined", () => ({ token: "x" })]) {
+    await assert.rejects(client({ userToken }).query("me"), /userToken must be a JWT/);
+  }
+});
+
 for (const db of clients) db.close();
