@@ -201,7 +201,8 @@ fn scans<'a>(tokens: &[Token<'a>], manifest: &Manifest) -> Vec<Scan<'a>> {
             continue;
         }
         let whole = match method.text {
-            "all" | "count" => true,
+            "all" => true,
+            "count" => !is_counted(&manifest.tables[table.text]),
             "range" => is(tokens, n + 5, &[")"]) && !is_bounded(tokens, n + 6),
             _ => continue,
         };
@@ -213,6 +214,12 @@ fn scans<'a>(tokens: &[Token<'a>], manifest: &Manifest) -> Vec<Scan<'a>> {
         });
     }
     out
+}
+
+/// Whether an index maintains the number of rows in the table.
+fn is_counted(table: &flower_api::manifest::Table) -> bool {
+    let mut indexes = table.indexes.values();
+    indexes.any(|index| index.has_totals() && table.lists_in(index) == 0)
 }
 
 /// Whether the range that ends here is read in part only.

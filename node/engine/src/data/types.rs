@@ -77,6 +77,19 @@ pub(crate) fn fits(ty: &FieldType, value: &Value) -> bool {
     errors.0.is_empty()
 }
 
+/// The tag field of a record type and its values, if `value` has another tag.
+fn wrong_tag<'a>(ty: &'a FieldType, value: &Value) -> Option<(&'a String, &'a [String])> {
+    let (FieldType::Record { fields }, Value::Object(object)) = (ty, value) else {
+        return None;
+    };
+    let (field, tag, values) = fields.iter().find_map(|(field, ty)| match ty {
+        FieldType::OneOf { values } => Some((field, ty, values)),
+        _ => None,
+    })?;
+    let matches = object.get(field).is_some_and(|given| fits(tag, given));
+    (!matches).then_some((field, values))
+}
+
 /// Reports the errors of the member that comes closest, such as the record with the right tag.
 fn check_union(
     ty: &FieldType,
@@ -88,19 +101,37 @@ fn check_union(
     if members.iter().any(|member| fits(member, value)) {
         return;
     }
-    let attempts = members.iter().map(|member| {
+    let candidates = members
+        .iter()
+        .filter(|member| wrong_tag(member, value).is_none());
+    let attempts = candidates.map(|member| {
         let (mut copy, mut found) = (value.clone(), Errors::default());
         normalize(member, &mut copy);
         check(member, &copy, pointer, &mut found);
         found.0
     });
     let nested = |found: &Vec<FieldError>| found.first().is_some_and(|e| e.pointer != pointer);
-    match attempts.filter(nested).min_by_key(Vec::len) {
-        Some(closest) => closest
+    if let Some(closest) = attempts.filter(nested).min_by_key(Vec::len) {
+        return closest
             .into_iter()
-            .for_each(|e| errors.add(&e.pointer, e.detail)),
-        None => errors.add(pointer, format!("must be {}", name(ty))),
+            .for_each(|e| errors.add(&e.pointer, e.detail));
     }
+    let tags: Vec<_> = members
+        .iter()
+        .filter_map(|member| wrong_tag(member, value))
+        .collect();
+    let Some((field, _)) = tags.first() else {
+        return errors.add(pointer, format!("must be {}", name(ty)));
+    };
+    let values = tags
+        .iter()
+        .filter(|(other, _)| other == field)
+        .map(|(_, values)| values.join(", "));
+    let values: Vec<String> = values.collect();
+    errors.add(
+        &child(pointer, field),
+        format!("must be one of {}", values.join(", ")),
+    );
 }
 
 /// Appends the errors of a [normalized](normalize()) value, located under `pointer`.
@@ -120,6 +151,10 @@ pub(crate) fn check(ty: &FieldType, value: &Value, pointer: &str, errors: &mut E
         (FieldType::Time, Value::Number(n)) => {
             check_int(n.as_f64(), None, None, pointer, errors);
         }
+        (FieldType::Time, Value::String(_)) => errors.add(
+            pointer,
+            "must be a time in milliseconds, or a timestamp such as 2026-03-01T09:30:00Z",
+        ),
         (FieldType::Id { table }, Value::String(id)) => {
             if !codec::is_id(id) {
                 errors.add(pointer, format!("is not a valid id for table {table}"));

@@ -143,6 +143,15 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
             Some(before) if widens(&stored_type(None, before), &stored_type(Some(before), ty)) => {
                 add(true, format!("widens '{field}'"));
             }
+            Some(before)
+                if before.default_value().is_some() && before.required() == ty.required() =>
+            {
+                let advice = "older rows must store it first: call patch(id, {}) on each";
+                add(
+                    false,
+                    format!("changes the default of '{field}' ({advice})"),
+                );
+            }
             Some(before) => {
                 let (before, after) = (types::name(before), types::name(ty));
                 let what = if before == after {

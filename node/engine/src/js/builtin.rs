@@ -1,5 +1,5 @@
 //! Declarations of the functions that every application has, for the console and the table
-//! commands. They require the admin token. Their handlers are in `runtime.js`.
+//! commands. They require the admin token. Their handlers are in `builtin.js`.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 

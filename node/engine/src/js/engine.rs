@@ -25,6 +25,7 @@ use super::{
 const PRELUDE: &str = include_str!("prelude.js");
 const LOCALE: &str = include_str!("locale.js");
 const JSON: &str = include_str!("json.js");
+const BUILTIN: &str = include_str!("builtin.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
 const SDK_JOBS: &str = include_str!("../../../sdk/jobs.js");
@@ -301,7 +302,9 @@ fn prepare(
     ))?;
     let runtime: Function = script(ctx, "runtime.js", RUNTIME)?;
     let begin: Function = stamp.get("begin")?;
-    let runtime: Object = runtime.call((host::functions(ctx, slot, meter)?, stamp, encode))?;
+    let builtins: Function = script(ctx, "builtin.js", BUILTIN)?;
+    let runtime: Object =
+        runtime.call((host::functions(ctx, slot, meter)?, stamp, encode, builtins))?;
     let invoke: Function = runtime.get("invoke")?;
     evaluate(ctx, SDK_JOBS_NAME, SDK_JOBS).map_err(|why| Exception::throw_message(ctx, &why))?;
     let sdk = evaluate(ctx, SDK_NAME, SDK).map_err(|why| Exception::throw_message(ctx, &why))?;

@@ -21,6 +21,9 @@
     if (value instanceof Error) return "an Error; throw it, or use its message";
     if (value instanceof String || value instanceof Boolean) return undefined;
     if (value instanceof Number && Number.isFinite(+value)) return undefined;
+    if (/^(\w+Array|DataView)$/.test(/** @type {Uint8Array} */ (value)[Symbol.toStringTag])) {
+      return "binary data; convert it with bytes.toBase64()";
+    }
     if (keys(value).length > 0) return undefined;
     if (Symbol.iterator in value) return "an iterator; convert it with [...iterator]";
     return `an instance of ${value.constructor?.name} that would become {}; convert it to plain data`;

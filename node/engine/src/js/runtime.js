@@ -1,8 +1,8 @@
 // What a handler sees: the database, its ranges, and how a call is made. Evaluated once in
 // each context, after the prelude. `host` holds functions of the node that take and return
 // texts and numbers, and for derived values the function that runs them; `stamp` is the prelude's
-// clock and random numbers; `encode` comes from json.js.
-(function (host, stamp, encode) {
+// clock and random numbers; `encode` comes from json.js, and `builtins` from builtin.js.
+(function (host, stamp, encode, builtins) {
   "use strict";
   const KIND = Symbol.for("flower.kind");
   const { stringify } = JSON;
@@ -463,33 +463,6 @@
   }
 
   const handlers = Object.create(null);
-
-  // Handlers of the built-in functions, which builtin.rs declares.
-  function addTableFunctions(tables) {
-    const open = (db, table) => {
-      if (Object.hasOwn(tables, table)) return db[table];
-      throw makeFault("unknown-table", `the application has no table '${table}'; it has: ${keysOf(tables).join(", ")}`);
-    };
-    handlers["__tables.page"] = (db, { table, cursor, size, desc }) => {
-      const range = open(db, table).range();
-      return (desc ? range.desc() : range).page({ cursor, size });
-    };
-    handlers["__tables.write"] = (tx, { table, writes }) => {
-      const rows = open(tx, table);
-      return writes.map(({ op, id, row, remove }, index) => {
-        try {
-          if (op === "insert") return rows.insert(row);
-          if (op === "patch") rows.patch(id, { ...row, ...Object.fromEntries((remove ?? []).map((field) => [field])) });
-          else if (op === "replace") rows.replace(id, row);
-          else rows.delete(id);
-          return id;
-        } catch (error) {
-          throw makeFault("invalid-row", { message: String(error.message), data: { index } });
-        }
-      });
-    };
-  }
-
   const READERS = {
     query: "a query cannot write; declare a mutation",
     derived: "a derived value cannot write",
@@ -651,7 +624,7 @@
       for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
       const tables = parse(tablesText);
       const derived = parse(derivedText);
-      addTableFunctions(tables);
+      Object.assign(handlers, builtins(keysOf(tables), makeFault));
       databases = {
         query: database(tables, derived, "query"),
         mutation: database(tables, derived, "mutation"),

@@ -54,6 +54,13 @@ fn arguments_and_results_are_converted() {
         .map(|error| &error.pointer[..])
         .collect();
     assert_eq!(pointers, ["/with/cents", "/at"]);
+    for (kind, error) in [
+        ("cash", "/with/cents: is missing"),
+        ("gold", "/with/kind: must be one of card, cash"),
+    ] {
+        let problem = world.query_fails("pay", json!({ "with": { "kind": kind } }));
+        assert!(problem.detail.contains(error), "{problem:?}");
+    }
 }
 
 #[test]

@@ -81,7 +81,7 @@ fn existing_rows_get_a_new_default_and_never_lose_it_silently() {
     assert_eq!(world.query("totals", json!({})), json!([3, 15]));
 
     let changed = app("n: t.int().default(8)", index);
-    assert!(world.refusal(&changed).contains("/n: is missing"));
+    assert!(world.refusal(&changed).contains("call patch(id, {})"));
     for id in ids {
         world.mutate("edit", json!({ "id": id }));
     }
