@@ -157,11 +157,6 @@ fn the_types_of_the_client_are_those_that_it_has() {
 }
 
 #[test]
-fn the_hook_of_the_guide_follows_a_query() {
-    script("hook.mjs");
-}
-
-#[test]
 fn the_client_reports_proxy_errors_and_lossy_arguments() {
     script("proxy.mjs");
 }

@@ -367,7 +367,7 @@ async fn a_wiped_directory_under_a_living_member_id_is_refused() {
         fence: fence(None),
         member: old,
     };
-    lead.consensus().remove(&remove).await.unwrap();
+    changed(async || lead.consensus().remove(&remove).await).await;
     let members = lead.consensus().report().configuration.unwrap().members;
     assert!(members.len() == 3 && !members.contains_key(&old));
     nodes.push(wiped);
@@ -449,10 +449,10 @@ async fn a_group_grows_to_five_and_shrinks_to_three_under_writes() {
     for _ in 0..2 {
         let gone = nodes.pop().unwrap();
         let call = of(&nodes[0], &gone);
-        nodes[0].consensus().remove(&call).await.unwrap();
+        changed(async || nodes[0].consensus().remove(&call).await).await;
         // Removing it again is no change; a call planned against the old configuration is.
         let again = of(&nodes[0], &gone);
-        nodes[0].consensus().remove(&again).await.unwrap();
+        changed(async || nodes[0].consensus().remove(&again).await).await;
         n += 1;
         nodes[0].write(n).await;
         gone.stop().await;
