@@ -92,7 +92,7 @@ export function example(type) {
 /** @param {[string, Index]} entry */
 export function describeIndex([name, { on, unique, count, sum = [] }]) {
   const sums = [sum].flat().map((field) => `sum of ${field}`);
-  return [`${name}(${on.join(", ")})`, unique && "unique", count && "counted", ...sums].filter(Boolean).join(" · ");
+  return [`${name}(${on.join(", ")})`, unique && "unique", (count || sums.length > 0) && "counted", ...sums].filter(Boolean).join(" · ");
 }
 
 /**

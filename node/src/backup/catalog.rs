@@ -191,7 +191,9 @@ pub(crate) async fn find_source(
     let found: Vec<String> = others.map(|id| id.0).collect();
     match &found[..] {
         [] => {
-            bail!("there is no backup of another cluster at this URL; check the bucket and prefix")
+            bail!(
+                "there is no backup to restore at this URL; check the bucket and prefix, or the directory"
+            )
         }
         [only] => Ok(ClusterId(only.clone())),
         _ => bail!(

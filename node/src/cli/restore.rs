@@ -116,7 +116,8 @@ pub(super) async fn restore(args: RestoreArgs, output: Output) -> Result<(), Fai
     let advertise = args.advertise.map(|at| format!(" --advertise {at}"));
     print::line(format!(
         "Restored revision {revision} of cluster {}, written at {time}.\n\
-         Start it with: flower serve --data {data} --group {}{}",
+         Start it with: flower serve --data {data} --group {}{} --auth-dir DIR\n\
+         To inspect it without tokens, use --listen 127.0.0.1 instead of --auth-dir.",
         restored.source,
         outcome.group.0,
         advertise.unwrap_or_default()

@@ -163,8 +163,8 @@ fn commands(url: &str, manifest: &Manifest) -> Vec<String> {
             .functions
             .iter()
             .filter(move |(_, f)| f.kind == kind);
-        // Leave out the worker functions of queues.
-        let functions = functions.filter(|(name, _)| !name.contains('.'));
+        // Leave out internal functions and the worker functions of queues.
+        let functions = functions.filter(|(name, f)| !f.internal && !name.contains('.'));
         functions.take(4).map(move |(name, function)| {
             let args = function
                 .args

@@ -330,6 +330,10 @@ impl Router {
                 "the leader is member {} at {}; send the request there",
                 leader.member, leader.address
             );
+        } else {
+            problem.detail = "this node knows no leader; retry shortly. A new node must first be \
+                bootstrapped or added to a group"
+                .into();
         }
         problem.status = 409;
         problem
