@@ -40,6 +40,8 @@ impl Check {
             .current_dir(root());
         // Backtraces would push the failure out of the excerpt.
         command.env("RUST_BACKTRACE", "0");
+        // A node refuses to start with an unknown `FLOWER_` variable.
+        command.env_remove("FLOWER_KUBE_BIN");
         if on_path("promtool") {
             command.env("FLOWER_TEST_TOOLS", "1");
         }

@@ -241,6 +241,78 @@ spec:
                 x-kubernetes-validations:
                 - message: labels under flowerdb.dev/ and app.kubernetes.io/name, instance, component and managed-by are reserved for the operator
                   rule: self.all(key, !key.startsWith('flowerdb.dev/') && !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance', 'app.kubernetes.io/component', 'app.kubernetes.io/managed-by']))
+              endUsers:
+                description: Lets end users call the functions that allow them. Changing it restarts the pods.
+                nullable: true
+                properties:
+                  anonymous:
+                    default: true
+                    description: Whether callers without a token may use functions that allow anyone.
+                    type: boolean
+                  clientAddressHeader:
+                    description: The header whose last value is an anonymous client's address, such as `X-Forwarded-For`.
+                    maxLength: 128
+                    nullable: true
+                    pattern: ^[A-Za-z0-9_-]+$
+                    type: string
+                  jwt:
+                    description: The identity provider whose tokens are accepted.
+                    nullable: true
+                    properties:
+                      audience:
+                        description: The required `aud` claim.
+                        maxLength: 2048
+                        minLength: 1
+                        type: string
+                      issuer:
+                        description: The required `iss` claim.
+                        maxLength: 2048
+                        minLength: 1
+                        type: string
+                      jwksUrl:
+                        description: The provider's JWKS endpoint.
+                        maxLength: 2048
+                        nullable: true
+                        pattern: ^https?://[A-Za-z0-9.-]+(:[0-9]{1,5})?(/[!-~]*)?$
+                        type: string
+                      keysSecretName:
+                        description: A Secret whose entry `keys` holds a JWKS or PEM public keys. Changes need no restart.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                      partitionClaim:
+                        description: The claim that names a user's partitions; `partition` if absent.
+                        maxLength: 256
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    required:
+                    - audience
+                    - issuer
+                    type: object
+                    x-kubernetes-validations:
+                    - message: set exactly one of jwksUrl and keysSecretName
+                      rule: has(self.jwksUrl) != has(self.keysSecretName)
+                  origins:
+                    description: Browser origins that may call, such as `https://example.com`, or `*` for all.
+                    items:
+                      maxLength: 300
+                      pattern: ^(\*|https?://[a-z0-9.-]+(:([0-9]{1,5}|\*))?)$
+                      type: string
+                    maxItems: 64
+                    type: array
+                  requestsPerSecond:
+                    description: The limit for each user or anonymous address on each pod; 100 if absent.
+                    format: int32
+                    maximum: 1000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                type: object
               groups:
                 default: 1
                 description: Number of Raft groups, from 1 to 64. It can only grow, which restarts no pod.
