@@ -118,7 +118,7 @@ async fn console(scene: &Scene) -> Result<()> {
             "footprint",
             "--admin-url",
             origin,
-            &format!("--token={token}"),
+            &format!("--admin-token={token}"),
         ],
     )
     .await?;
