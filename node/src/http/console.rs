@@ -98,7 +98,7 @@ pub(super) fn routes() -> Router<Front> {
     router
 }
 
-/// A node of the cluster, with its report or the reason that there is none.
+/// A node of the cluster, with its report or the error from fetching it.
 #[derive(Serialize)]
 struct Node {
     group: GroupId,

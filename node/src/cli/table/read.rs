@@ -160,7 +160,7 @@ impl<'a> Source<'a> {
         Ok(source)
     }
 
-    /// What the user should know about how the file is read.
+    /// Notices about the assumptions made in reading the file.
     pub fn notes(&self) -> &[String] {
         &self.notes
     }

@@ -29,7 +29,7 @@ const FALSE: [&str; 9] = [
     "false", "no", "n", "f", "0", "off", "falsch", "faux", "falso",
 ];
 
-/// What the unambiguous values of a file say about one convention.
+/// Evidence for one convention, from the unambiguous values of a file.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) enum Seen<T> {
     #[default]
