@@ -138,7 +138,7 @@ impl Leader {
                 .await,
             "backups are paused because the leader cannot reach a quorum"
         );
-        self.applied(now_ms)
+        self.applied(now_ms).await
     }
 
     /// The state to archive. A stopping leader waits for no quorum, as its followers may have
@@ -150,19 +150,19 @@ impl Leader {
         let head = self.archive.read_head().await?;
         let (term, at_ms) = head.end().map_or((0, 0), |end| (end.term, end.at_ms));
         ensure!(term <= self.term, "another leader continues the archive");
-        Ok(self.applied(at_ms)?.0)
+        Ok(self.applied(at_ms).await?.0)
     }
 
     /// The applied state, which includes every write acknowledged before `now_ms`.
-    fn applied(&self, now_ms: u64) -> Result<(Point, Arc<StateView>)> {
-        let view = self.archive.consensus.view();
+    async fn applied(&self, now_ms: u64) -> Result<(Point, Arc<StateView>)> {
+        let view = self.archive.consensus.counted_view().await;
         let position = view.applied().context("the group has no data yet")?;
         let point = Point {
             index: position.index,
             term: position.term,
             at_ms: now_ms.max(prepare::number(&*view, meta::STAMP)?),
             revision: view.revision(),
-            checksum: format!("{:032x}", view.checksum()),
+            checksum: format!("{:032x}", view.try_totals()?.checksum),
         };
         Ok((point, view))
     }

@@ -43,7 +43,7 @@ impl Service {
             .is_none()
         {
             let (view, disk) = (self.consensus.view(), self.consensus.disk());
-            let state = self.consensus.state_stats();
+            let state = self.consensus.committed_stats();
             let sample = Sample {
                 at: self.env.clock.mono(),
                 used_bytes: disk.capacity_bytes.saturating_sub(disk.free_bytes),
@@ -86,7 +86,7 @@ impl Service {
             snapshot_bandwidth_bytes: consensus.snapshot_bandwidth(),
             snapshot_seconds_left: consensus.snapshot_seconds_left(),
             compaction: consensus.me().compaction(),
-            compaction_needs_bytes: compaction::needs_bytes(consensus.view().totals()),
+            compaction_needs_bytes: compaction::needs_bytes(consensus.view().committed_totals()),
         }
     }
 

@@ -115,6 +115,23 @@ impl Consensus {
         state: flower_store::State,
         full_repairs: u64,
     ) -> Result<Self, Fatal> {
+        let tasks = env.tasks.for_consensus();
+        let env = Env {
+            tasks: tasks.clone(),
+            ..env.clone()
+        };
+        let start = async move { Self::start(&env, settings, me, log, state, full_repairs).await };
+        tasks.run(Box::pin(start)).await
+    }
+
+    async fn start(
+        env: &Env,
+        settings: ConsensusSettings,
+        me: Arc<Me>,
+        log: flower_store::Log,
+        state: flower_store::State,
+        full_repairs: u64,
+    ) -> Result<Self, Fatal> {
         let (listener, listening) = listen(env, settings.listen).await?;
         let log = FlushedLog::new(env, me.member, log);
         log.start_journal(me.feature_level() > FeatureLevel::BASE);
@@ -268,8 +285,18 @@ impl Consensus {
         self.0.state.oldest_view_ms()
     }
 
-    /// Sizes and counters of the state.
+    /// The newest view, whose totals can be read without I/O.
+    pub(crate) async fn counted_view(&self) -> Arc<StateView> {
+        self.0.state.counted_view().await
+    }
+
+    /// Sizes and counters of the state. Computing the sums may read the disk.
     pub fn state_stats(&self) -> StateStats {
+        self.committed_stats().with_totals(*self.view().totals())
+    }
+
+    /// Like [`Self::state_stats`], but the sums exclude the write buffer and need no reads.
+    pub(crate) fn committed_stats(&self) -> StateStats {
         self.0.state.stats()
     }
 

@@ -7,6 +7,7 @@ use flower_api::{
     MemberId,
     report::{ConfigVersion, Configuration, FollowerLag, Lifecycle, Positions, Role},
 };
+use flower_store::StateView;
 use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 
 use super::{
@@ -75,10 +76,26 @@ impl Consensus {
         )
     }
 
-    /// What consensus says of itself now.
+    /// The current status. Computing the checksum may read the disk.
     pub fn report(&self) -> ConsensusReport {
+        self.report_at(&self.view())
+    }
+
+    /// The status with the applied position and checksum of `view`.
+    pub(crate) fn report_at(&self, view: &StateView) -> ConsensusReport {
+        ConsensusReport {
+            state_checksum: format!("{:032x}", view.checksum()),
+            ..self.without_checksum(view)
+        }
+    }
+
+    /// The current status with an empty checksum, which needs no I/O.
+    pub(crate) fn summary(&self) -> ConsensusReport {
+        self.without_checksum(&self.view())
+    }
+
+    fn without_checksum(&self, view: &StateView) -> ConsensusReport {
         let metrics = self.metrics();
-        let view = self.view();
         let index = |id: &Option<LogId>| id.as_ref().map_or(0, |id| id.index);
         let applied = view.applied().map_or(0, |p| p.index);
         let configuration = configuration(&metrics);
@@ -109,7 +126,7 @@ impl Consensus {
             images_sent: self.0.outgoing.sent(),
             replayed_entries: self.0.state.replayed(),
             full_repairs: self.0.full_repairs,
-            state_checksum: format!("{:032x}", view.checksum()),
+            state_checksum: String::new(),
             recovered: *self.recovered().borrow(),
             leader_changes: self.0.counters.leader_changes(),
         }

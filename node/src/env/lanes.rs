@@ -7,7 +7,7 @@ use std::{any::Any, fmt};
 pub enum LaneId {
     /// The one writer of log and vote.
     Log,
-    /// The one writer of the state: applies entries and installs snapshots.
+    /// Commits applied entries and installs snapshots.
     State,
     /// Bulk disk work: snapshot transfers and checkpoints.
     Image,

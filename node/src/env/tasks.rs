@@ -4,7 +4,7 @@
 use std::{future::Future, panic::AssertUnwindSafe, sync::Arc};
 
 use futures::FutureExt;
-use tokio::sync::watch;
+use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 /// The node cannot go on: the process ends, and a restart goes on from the disk.
@@ -25,6 +25,9 @@ pub struct Tasks {
     fatal: Arc<watch::Sender<Option<Fatal>>>,
     stop: CancellationToken,
     tracker: TaskTracker,
+    /// The runtime for new tasks; by default, the caller's.
+    home: Option<Handle>,
+    consensus: Option<Handle>,
 }
 
 impl Default for Tasks {
@@ -40,7 +43,41 @@ impl Tasks {
             fatal: Arc::new(watch::Sender::new(None)),
             stop: CancellationToken::new(),
             tracker: TaskTracker::new(),
+            home: None,
+            consensus: None,
         }
+    }
+
+    /// Gives Raft and the peer connections a runtime of their own.
+    pub(crate) fn set_consensus_runtime(&mut self, runtime: Option<Handle>) {
+        self.consensus = runtime;
+    }
+
+    /// The same set of tasks, spawning on the consensus runtime if there is one.
+    pub(crate) fn for_consensus(&self) -> Self {
+        Self {
+            home: self.consensus.clone(),
+            ..self.clone()
+        }
+    }
+
+    /// Runs `future` where tasks are spawned, so that its own tasks and sockets stay there too.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        future: impl Future<Output = Result<T, Fatal>> + Send + 'static,
+    ) -> Result<T, Fatal> {
+        match &self.home {
+            Some(home) => home
+                .spawn(future)
+                .await
+                .map_err(|e| Fatal::new(e.to_string()))?,
+            None => future.await,
+        }
+    }
+
+    fn start(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let home = self.home.clone().unwrap_or_else(Handle::current);
+        self.tracker.spawn_on(task, &home);
     }
 
     /// Spawns a task that lives as long as the node. An error, a panic, or an end before
@@ -51,7 +88,7 @@ impl Tasks {
         future: impl Future<Output = Result<(), Fatal>> + Send + 'static,
     ) {
         let tasks = self.clone();
-        self.tracker.spawn(async move {
+        self.start(async move {
             match AssertUnwindSafe(future).catch_unwind().await {
                 Ok(Ok(())) if tasks.stop.is_cancelled() => {}
                 Ok(Ok(())) => tasks.fail(Fatal::new(format!("task '{role}' ended unexpectedly"))),
@@ -69,7 +106,7 @@ impl Tasks {
         future: impl Future<Output = ()> + Send + 'static,
     ) {
         let tasks = self.clone();
-        self.tracker.spawn(async move {
+        self.start(async move {
             if AssertUnwindSafe(future).catch_unwind().await.is_err() {
                 tasks.fail(Fatal::new(format!("task '{role}' panicked")));
             }

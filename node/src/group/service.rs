@@ -22,7 +22,7 @@ use flower_engine::{
     partition::Partition,
     receipt::{self, IdempotencyKey, Receipt, Scope},
 };
-use flower_store::FileName;
+use flower_store::{FileName, StateView};
 
 use tokio::sync::Semaphore;
 
@@ -347,17 +347,30 @@ impl Service {
         }
     }
 
-    /// Everything the node says of itself; `verdict` is why it is not ready, if it is not.
+    /// The node's status. `verdict` is the reason why it is not ready, if any.
     ///
     /// # Errors
-    /// When the state cannot be read.
+    /// If the state cannot be read.
     pub fn report(&self, verdict: Option<String>) -> Result<Report, Fatal> {
+        self.report_at(&self.consensus.view(), verdict)
+    }
+
+    /// Like [`Self::report`], but computes the checksum off the async runtime.
+    pub(crate) async fn status(&self, verdict: Option<String>) -> Result<Report, Fatal> {
+        self.report_at(&*self.consensus.counted_view().await, verdict)
+    }
+
+    pub(crate) fn report_at(
+        &self,
+        view: &StateView,
+        verdict: Option<String>,
+    ) -> Result<Report, Fatal> {
         let unreadable = |e: flower_engine::ViewError| Fatal::new(e.to_string());
-        let consensus = self.consensus.report();
-        let view = self.consensus.view();
+        view.try_totals().map_err(unreadable)?;
+        let consensus = self.consensus.report_at(view);
         let formed = view.get(Space::Meta, meta::FORMED).map_err(unreadable)?;
-        let owner = prepare::owner(&*view).map_err(unreadable)?;
-        let deployment = self.deployment(&*view).map_err(unreadable)?;
+        let owner = prepare::owner(view).map_err(unreadable)?;
+        let deployment = self.deployment(view).map_err(unreadable)?;
         Ok(Report {
             identity: self.identity(),
             role: consensus.role,
@@ -377,12 +390,12 @@ impl Service {
             replayed_entries: consensus.replayed_entries,
             full_repairs: consensus.full_repairs,
             state_checksum: consensus.state_checksum,
-            footprint: self.footprint(),
+            footprint: self.footprint(view),
             disk: self.consensus.disk(),
             capacity: Some(self.capacity()),
             backup: Some(self.backups.status()),
             tls: self.env.net.tls().map(|tls| tls.status()),
-            partitioning: self.partitioning(&*view).ok(),
+            partitioning: self.partitioning(view).ok(),
         })
     }
 
@@ -407,8 +420,9 @@ impl Service {
         }))
     }
 
-    fn footprint(&self) -> Footprint {
-        let (state, log) = (self.consensus.state_stats(), self.consensus.log_stats());
+    fn footprint(&self, view: &StateView) -> Footprint {
+        let state = self.consensus.committed_stats().with_totals(*view.totals());
+        let log = self.consensus.log_stats();
         self.meter.measure(Footprint {
             page_cache_bytes: state.page_cache.bytes,
             log_page_cache_bytes: log.page_cache_bytes,
@@ -439,9 +453,13 @@ impl Service {
         }
     }
 
-    /// What the metrics show and the report does not hold.
+    /// The metrics that the report lacks.
     pub fn observed(&self) -> Observed {
-        let state = self.consensus.state_stats();
+        self.observed_at(&self.consensus.view())
+    }
+
+    pub(crate) fn observed_at(&self, view: &StateView) -> Observed {
+        let state = self.consensus.committed_stats().with_totals(*view.totals());
         let log_file = self.log_file_bytes().map(|bytes| FileUse {
             bytes,
             ..FileUse::default()
@@ -497,9 +515,7 @@ impl Service {
             oom_kills: self.meter.oom_kills(),
             feature_level: Some(self.consensus.me().feature_level().0.into()),
             proxied_requests: Some(self.groups.proxied.load(Ordering::Relaxed)),
-            jobs: self
-                .job_summaries(&*self.consensus.view())
-                .unwrap_or_default(),
+            jobs: self.job_summaries(view).unwrap_or_default(),
         }
     }
 
@@ -550,7 +566,7 @@ impl Service {
 
     /// The configuration now.
     pub fn done(&self) -> Done {
-        let configuration = self.consensus.report().configuration;
+        let configuration = self.consensus.summary().configuration;
         Done {
             configuration: configuration.map(|c| c.version),
         }

@@ -142,10 +142,12 @@ async fn metrics(State(front): State<Front>) -> Response {
             "the node is still starting",
         );
     };
-    match service.report(front.verdict().reason()) {
+    let view = service.consensus.counted_view().await;
+    match service.report_at(&view, front.verdict().reason()) {
         Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
         Ok(report) => {
-            let mut observed = service.observed();
+            let mut observed = service.observed_at(&view);
+            drop(view);
             if let Err(error) = service.add_partition_jobs(&mut observed.jobs).await {
                 return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
             }
@@ -228,7 +230,8 @@ async fn report(State(front): State<Front>, request: Request) -> Response {
         }
         let service = front.service()?;
         service
-            .report(front.verdict().reason())
+            .status(front.verdict().reason())
+            .await
             .map_err(|fatal| Box::new(internal(fatal.to_string())))
     })
     .await

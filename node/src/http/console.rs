@@ -124,7 +124,8 @@ async fn reports(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, _, _| async move {
         let service = front.service()?;
         let local = service
-            .report(front.verdict().reason())
+            .status(front.verdict().reason())
+            .await
             .map_err(|fatal| Box::new(internal(fatal.to_string())))?;
         let relay = Relay {
             service: &service,

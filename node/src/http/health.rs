@@ -129,7 +129,7 @@ impl Front {
             }
             Stage::Broken(_) => Verdict::NotReady("data is unreadable".into()),
             Stage::Running(service) => {
-                let report = service.consensus.report();
+                let report = service.consensus.summary();
                 let now = inner.env.clock.mono();
                 let at = report.positions;
                 let behind = lag.note(now, at.committed, at.applied);

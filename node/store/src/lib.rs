@@ -36,6 +36,8 @@ pub use record::{BadRecord, LogPosition, LogRecord, Payload};
 pub use recovery::Accepted;
 #[cfg(feature = "sim")]
 pub use sim_disk::SimDisk;
-pub use state::{Applied, Checkpointed, OpenReport, PageCacheStats, State, StateStats};
+pub use state::{
+    Applied, Checkpointed, Commit, CommitResult, OpenReport, PageCacheStats, State, StateStats,
+};
 pub use value_cache::ValueCacheStats;
 pub use view::{StateView, Totals, Views};

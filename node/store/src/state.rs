@@ -2,17 +2,20 @@
 //! durable once the log is. After a crash the rest is replayed from the log, so dropping the writer
 //! writes nothing.
 //!
-//! Several entries share one commit. Until then, views read their writes from a buffer. Entries
-//! applied during a checkpoint exist only in that buffer.
+//! Applied entries collect in a write buffer, which views read. A commit writes the buffer in key
+//! order and each key once. There are no commits during a checkpoint.
 
+mod bulk;
 mod checkpoint;
+mod commit;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_engine::{Space, Write};
+use flower_engine::{Patch, Space};
 use redb::{Durability, ReadableDatabase, WriteTransaction};
 
+use self::commit::Buffer;
 use crate::{
     backend::{self, OpenFile},
     disk::{Disk, FileName},
@@ -23,12 +26,11 @@ use crate::{
     view::{Registry, Standing, StateView, Totals, Views, seq_of},
 };
 
+pub(crate) use bulk::write_run;
 pub use checkpoint::{Checkpoint, CheckpointResult};
+pub use commit::{Commit, CommitResult};
 
 const FILE: FileName = FileName::State;
-/// Limits of the write buffer while no checkpoint runs.
-const BUFFER_ENTRIES: usize = 32;
-const BUFFER_BYTES: u64 = 256 << 10;
 
 /// Proof that the state is durable up to a position; made only by [`State::checkpoint`] and by
 /// installing an image.
@@ -91,6 +93,19 @@ pub struct StateStats {
     pub held_views: usize,
 }
 
+impl StateStats {
+    /// Replaces the sums, for example with the exact ones of a view.
+    #[must_use]
+    pub fn with_totals(self, totals: Totals) -> Self {
+        Self {
+            totals,
+            receipts: totals.records_in(Space::Receipts),
+            receipt_bytes: totals.bytes_in(Space::Receipts) + totals.bytes_in(Space::ReceiptsByAge),
+            ..self
+        }
+    }
+}
+
 /// redb's page cache.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct PageCacheStats {
@@ -108,16 +123,6 @@ pub struct PageCacheStats {
 struct Measured {
     allocated: u64,
     fragmented: u64,
-}
-
-/// The entries since the last commit. Their writes are in the newest view.
-#[derive(Default)]
-struct Buffer {
-    /// Contains all of them, if it is open.
-    txn: Option<WriteTransaction>,
-    entries: usize,
-    bytes: u64,
-    membership: Option<(LogPosition, Bytes)>,
 }
 
 /// The writer.
@@ -142,8 +147,6 @@ pub struct State {
 impl Drop for State {
     fn drop(&mut self) {
         self.open.seal();
-        // The database waits for its transaction when it closes.
-        self.buffer.txn = None;
     }
 }
 
@@ -220,6 +223,21 @@ impl State {
     /// # Panics
     /// When `position` is not behind what was applied: applying twice would corrupt the sums.
     pub fn apply(&mut self, position: LogPosition, payload: &Payload) -> Result<Applied, Fatal> {
+        let applied = self.buffer(position, payload)?;
+        if self.is_full() {
+            self.commit("applying entries")?;
+        }
+        Ok(applied)
+    }
+
+    /// Like [`State::apply`], but without I/O: the caller commits when [`State::is_full`] says so.
+    ///
+    /// # Errors
+    /// If the disk has failed before.
+    ///
+    /// # Panics
+    /// As [`State::apply`].
+    pub fn buffer(&mut self, position: LogPosition, payload: &Payload) -> Result<Applied, Fatal> {
         self.usable()?;
         assert!(
             self.standing
@@ -238,32 +256,20 @@ impl State {
             self.cache
                 .written(write.space, &write.key, seq_of(Some(position)));
         }
-        self.buffer.entries += 1;
+        let patch = Arc::new(Patch::from_sorted(
+            writes.iter().copied().cloned().collect(),
+        ));
+        self.buffer.patches.push(patch.clone());
         self.buffer.bytes += bytes;
         if let Payload::Membership(bytes) = payload {
             self.buffer.membership = Some((position, bytes.clone()));
         }
-        let what = || format!("applying entry {position}");
-        let mut standing = self.standing.clone();
-        standing.advance(position, payload);
-        let checkpointing = self.is_checkpointing();
-        if checkpointing {
-            let counted = self.view().count(&writes, &mut standing.totals);
-            counted.map_err(|e| self.fail(&what(), e))?;
-        } else {
-            let written = self.write(&writes, &mut standing.totals);
-            written.map_err(|e| self.fail(&what(), e))?;
-        }
-        self.standing = standing;
-        if checkpointing
-            || (self.buffer.entries < BUFFER_ENTRIES && self.buffer.bytes < BUFFER_BYTES)
-        {
-            let membership = self.buffer.membership.clone();
-            self.views
-                .publish(self.view().with_writes(&writes, &self.standing, membership));
-        } else {
-            self.commit(&what())?;
-        }
+        self.standing.advance(position, payload);
+        let membership = self.buffer.membership.clone();
+        self.views.publish(
+            self.view()
+                .with_patches([patch], &self.standing, membership),
+        );
         Ok(Applied {
             position,
             writes: writes.len(),
@@ -271,49 +277,8 @@ impl State {
         })
     }
 
-    /// A transaction that contains the write buffer.
-    fn transaction(&mut self) -> Result<WriteTransaction, redb::Error> {
-        if let Some(txn) = self.buffer.txn.take() {
-            return Ok(txn);
-        }
-        let mut txn = self.open.db.begin_write()?;
-        txn.set_durability(Durability::None)?;
-        for run in last_writes(self.view().buffered()).chunk_by(|a, b| a.space == b.space) {
-            // The totals already include these writes.
-            write_run(&txn, run, &mut Totals::default())?;
-        }
-        Ok(txn)
-    }
-
-    fn write(&mut self, writes: &[&Write], totals: &mut Totals) -> Result<(), redb::Error> {
-        let txn = self.transaction()?;
-        for run in writes.chunk_by(|a, b| a.space == b.space) {
-            write_run(&txn, run, totals)?;
-        }
-        self.buffer.txn = Some(txn);
-        Ok(())
-    }
-
-    /// Commits the write buffer and publishes the result.
-    fn commit(&mut self, what: &str) -> Result<(), Fatal> {
-        let committed = self.transaction().and_then(|txn| {
-            if let Some((position, bytes)) = &self.buffer.membership {
-                put_membership(&txn, *position, bytes)?;
-            }
-            put_standing(&txn, &self.standing)?;
-            Ok(txn.commit()?)
-        });
-        committed.map_err(|e| self.fail(what, e))?;
-        self.publish(what)
-    }
-
-    fn publish(&mut self, what: &str) -> Result<(), Fatal> {
-        self.buffer = Buffer::default();
-        match StateView::newest(&self.open, &self.cache, &self.registry) {
-            Ok(view) => self.views.publish(view),
-            Err(e) => return Err(self.fail(what, e)),
-        }
-        Ok(())
+    fn committed_view(&mut self, what: &str) -> Result<StateView, Fatal> {
+        StateView::newest(&self.open, &self.cache, &self.registry).map_err(|e| self.fail(what, e))
     }
 
     /// Resizes the value cache, and the one that replaces it when a snapshot is installed.
@@ -322,17 +287,18 @@ impl State {
         self.cache.resize(bytes);
     }
 
-    /// Sizes and counters.
+    /// Sizes and counters. Computing the sums may read the disk.
     pub fn stats(&self) -> StateStats {
-        let totals = self.standing.totals;
+        self.committed_stats().with_totals(*self.view().totals())
+    }
+
+    /// Like [`State::stats`], but the sums exclude the write buffer and need no reads.
+    pub fn committed_stats(&self) -> StateStats {
         let cache = self.open.db.cache_stats();
         StateStats {
             file_bytes: self.disk.len(FILE).ok().flatten().unwrap_or(0),
             allocated_bytes: self.measured.map(|m| m.allocated),
             fragmented_bytes: self.measured.map(|m| m.fragmented),
-            totals,
-            receipts: totals.records_in(Space::Receipts),
-            receipt_bytes: totals.bytes_in(Space::Receipts) + totals.bytes_in(Space::ReceiptsByAge),
             page_cache: PageCacheStats {
                 bytes: cache.used_bytes() as u64,
                 hits: cache.read_hits(),
@@ -341,18 +307,21 @@ impl State {
             },
             value_cache: self.cache.stats(),
             held_views: self.views.held(),
+            ..StateStats::default()
         }
+        .with_totals(self.standing.totals)
     }
 
     /// Lets go of the present file and takes the one that has been renamed over it.
     pub(crate) fn replace_file(&mut self) -> Result<Checkpointed, Fatal> {
         self.open.seal();
-        self.buffer.txn = None;
         let opened = backend::open(&*self.disk, FILE, self.cache_bytes, &make_tables)
             .map_err(|e| Fatal::with(FILE, "opening an installed snapshot", e))?;
         self.open = Arc::new(opened.open);
         self.cache = Arc::new(ValueCache::new(self.value_cache_bytes));
-        self.publish("opening an installed snapshot")?;
+        self.buffer = Buffer::default();
+        let view = self.committed_view("opening an installed snapshot")?;
+        self.views.publish(view);
         self.standing = self.views.newest().standing().clone();
         self.durable = self.standing.applied;
         self.measured = None;
@@ -369,29 +338,6 @@ impl State {
         self.open.seal();
         fatal
     }
-}
-
-/// Writes of one space.
-pub(crate) fn write_run(
-    txn: &WriteTransaction,
-    run: &[&Write],
-    totals: &mut Totals,
-) -> Result<(), redb::Error> {
-    let space = run[0].space;
-    let mut table = txn.open_table(tables::of_space(space))?;
-    for write in run {
-        let before = match &write.value {
-            Some(value) => {
-                totals.add(space, &write.key, value);
-                table.insert(&write.key[..], &value[..])?
-            }
-            None => table.remove(&write.key[..])?,
-        };
-        if let Some(before) = before {
-            totals.subtract(space, &write.key, before.value());
-        }
-    }
-    Ok(())
 }
 
 pub(crate) fn make_tables(txn: &WriteTransaction) -> Result<(), redb::Error> {

@@ -94,8 +94,8 @@ impl ValueCache {
             )
     }
 
-    /// The value for a view of `seq`, if it is known.
-    pub(crate) fn get(&self, space: Space, key: &[u8], seq: u64) -> Option<Bytes> {
+    /// The result of a lookup in the view `seq`, if it is cached.
+    pub(crate) fn get(&self, space: Space, key: &[u8], seq: u64) -> Option<Option<Bytes>> {
         let found = self
             .entries
             .as_ref()?
@@ -110,9 +110,13 @@ impl ValueCache {
         found.map(|held| held.value)
     }
 
-    /// Keeps what a view of `seq` has read, unless the key was written since.
-    pub(crate) fn put(&self, space: Space, key: &[u8], value: &Bytes, seq: u64) {
-        let Some(entries) = &self.entries else { return };
+    /// Caches a lookup in the view `seq`, unless the key was written since. Absence is cached only
+    /// for metadata, where every call checks the same few keys.
+    pub(crate) fn put(&self, space: Space, key: &[u8], value: Option<&Bytes>, seq: u64) {
+        let wanted = value.is_some() || space == Space::Meta;
+        let Some(entries) = self.entries.as_ref().filter(|_| wanted) else {
+            return;
+        };
         let (stripe, slot) = self.slot(space, key);
         let stamps = stripe.lock();
         if stamps[slot] > seq {
@@ -123,7 +127,7 @@ impl ValueCache {
             key: Bytes::copy_from_slice(key),
         };
         let held = Held {
-            value: value.clone(),
+            value: value.cloned(),
             from: seq,
         };
         entries.insert(key, held);
@@ -189,7 +193,7 @@ impl Equivalent<CacheKey> for KeyRef<'_> {
 
 #[derive(Clone)]
 struct Held {
-    value: Bytes,
+    value: Option<Bytes>,
     from: u64,
 }
 
@@ -198,7 +202,7 @@ struct Weight;
 
 impl Weighter<CacheKey, Held> for Weight {
     fn weight(&self, key: &CacheKey, held: &Held) -> u64 {
-        (key.key.len() + held.value.len()) as u64 + OVERHEAD_BYTES
+        (key.key.len() + held.value.as_ref().map_or(0, Bytes::len)) as u64 + OVERHEAD_BYTES
     }
 }
 
@@ -222,25 +226,36 @@ mod tests {
     const K: &[u8] = b"k";
 
     fn get(cache: &ValueCache, seq: u64) -> Option<Bytes> {
-        cache.get(Space::Data, K, seq)
+        cache.get(Space::Data, K, seq).flatten()
     }
 
     #[test]
     fn an_older_view_never_sees_a_newer_value_nor_the_reverse() {
         let cache = ValueCache::new(1 << 20);
         let (old, new) = (Bytes::from_static(b"old"), Bytes::from_static(b"new"));
-        cache.put(Space::Data, K, &old, 5);
+        cache.put(Space::Data, K, Some(&old), 5);
         assert_eq!(get(&cache, 4), None, "read by a later view");
         assert_eq!(get(&cache, 5), Some(old.clone()));
         assert_eq!(get(&cache, 9), Some(old.clone()), "not written since");
 
         cache.written(Space::Data, K, 10);
         assert_eq!(get(&cache, 10), None);
-        cache.put(Space::Data, K, &old, 9);
+        cache.put(Space::Data, K, Some(&old), 9);
         assert_eq!(get(&cache, 10), None, "a late reader puts nothing back");
-        cache.put(Space::Data, K, &new, 10);
+        cache.put(Space::Data, K, Some(&new), 10);
         assert_eq!(get(&cache, 10), Some(new));
         assert_eq!(get(&cache, 9), None);
+    }
+
+    #[test]
+    fn absent_metadata_is_cached_until_it_is_written() {
+        let cache = ValueCache::new(1 << 20);
+        cache.put(Space::Meta, K, None, 5);
+        cache.put(Space::Data, K, None, 5);
+        assert_eq!(cache.get(Space::Meta, K, 6), Some(None));
+        assert_eq!(cache.get(Space::Data, K, 6), None);
+        cache.written(Space::Meta, K, 7);
+        assert_eq!(cache.get(Space::Meta, K, 7), None);
     }
 
     #[test]
@@ -248,12 +263,12 @@ mod tests {
         let cache = ValueCache::new(64 << 10);
         let value = Bytes::from(vec![7; 1000]);
         for n in 0..1000_u32 {
-            cache.put(Space::Data, &n.to_be_bytes(), &value, 1);
+            cache.put(Space::Data, &n.to_be_bytes(), Some(&value), 1);
         }
         let stats = cache.stats();
         assert!(stats.bytes <= 64 << 10, "{stats:?}");
         assert!(stats.values > 10, "{stats:?}");
-        cache.put(Space::Deploy, K, &value, 1);
+        cache.put(Space::Deploy, K, Some(&value), 1);
         assert_eq!(get(&cache, 1), None);
         assert!(!cache.keeps(Space::Receipts));
         assert!(!ValueCache::new(0).keeps(Space::Data));

@@ -1,7 +1,12 @@
 //! Read views of the state. A view pins its pages and buffered writes, so hold it for one call
 //! only. The registry tracks the age of the oldest view.
 
-use std::{collections::BTreeMap, ops::Bound, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    io::Write as _,
+    ops::Bound,
+    sync::{Arc, OnceLock},
+};
 
 use bytes::Bytes;
 use flower_api::Revision;
@@ -9,11 +14,11 @@ use flower_engine::{Direction, Patch, Space, View, ViewError, Write, view::Layer
 use parking_lot::{Mutex, RwLock};
 use redb::{ReadOnlyTable, ReadableDatabase};
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use crate::{
     backend::OpenFile,
-    record::{LogPosition, Payload},
+    record::{LogPosition, Payload, last_writes},
     tables::{self, OWN, own},
     value_cache::ValueCache,
 };
@@ -88,13 +93,23 @@ impl Totals {
     }
 }
 
-/// The hash of one record; the key's length keeps key and value apart.
+/// The hash of one record. The key's length separates the key from the value.
 pub(crate) fn hash_record(space: Space, key: &[u8], value: &[u8]) -> u128 {
+    let parts = [
+        &[space as u8][..],
+        &(key.len() as u64).to_be_bytes(),
+        key,
+        value,
+    ];
+    // Setting up the streaming hasher costs more than hashing a small record.
+    let mut small = [0; 256];
+    let mut rest = &mut small[..];
+    if parts.iter().all(|part| rest.write_all(part).is_ok()) {
+        let unused = rest.len();
+        return xxh3_128(&small[..small.len() - unused]);
+    }
     let mut hash = Xxh3::new();
-    hash.update(&[space as u8]);
-    hash.update(&(key.len() as u64).to_be_bytes());
-    hash.update(key);
-    hash.update(value);
+    parts.iter().for_each(|part| hash.update(part));
     hash.digest128()
 }
 
@@ -102,7 +117,9 @@ pub(crate) fn hash_record(space: Space, key: &[u8], value: &[u8]) -> u128 {
 pub struct StateView {
     stored: Arc<Stored>,
     buffered: Layers,
+    /// Its totals exclude the buffered writes.
     standing: Standing,
+    totals: OnceLock<Totals>,
     membership: Option<(LogPosition, Bytes)>,
     seq: u64,
     cache: Arc<ValueCache>,
@@ -152,6 +169,7 @@ impl StateView {
             }),
             buffered: Layers::default(),
             seq: seq_of(standing.applied),
+            totals: standing.totals.into(),
             standing,
             membership,
             cache: cache.clone(),
@@ -159,34 +177,20 @@ impl StateView {
         })
     }
 
-    /// Adjusts `totals` for writes on top of this view.
-    pub(crate) fn count(&self, writes: &[&Write], totals: &mut Totals) -> Result<(), ViewError> {
-        for Write { space, key, value } in writes {
-            if let Some(before) = self.uncached(*space, key)? {
-                totals.subtract(*space, key, &before);
-            }
-            if let Some(value) = value {
-                totals.add(*space, key, value);
-            }
-        }
-        Ok(())
-    }
-
-    /// The state after one more entry, whose sorted writes are not committed yet.
-    pub(crate) fn with_writes(
+    /// The state after further entries, whose writes are not committed yet.
+    pub(crate) fn with_patches(
         &self,
-        writes: &[&Write],
+        patches: impl IntoIterator<Item = Arc<Patch>>,
         standing: &Standing,
         membership: Option<(LogPosition, Bytes)>,
     ) -> Self {
         let mut buffered = self.buffered.clone();
-        buffered.push(Arc::new(Patch::from_sorted(
-            writes.iter().copied().cloned().collect(),
-        )));
+        patches.into_iter().for_each(|patch| buffered.push(patch));
         Self {
             stored: self.stored.clone(),
             buffered,
             standing: standing.clone(),
+            totals: OnceLock::new(),
             membership: membership.or_else(|| self.membership.clone()),
             seq: seq_of(standing.applied),
             cache: self.cache.clone(),
@@ -217,12 +221,35 @@ impl StateView {
     pub fn membership_position(&self) -> Option<LogPosition> {
         self.membership.as_ref().map(|(position, _)| *position)
     }
-    /// Rolling checksum of all records.
+    /// The checksum in [`Self::totals`].
     pub fn checksum(&self) -> u128 {
-        self.standing.totals.checksum
+        self.totals().checksum
     }
-    /// Sums over all records.
+    /// Like [`Self::try_totals`], but falls back to [`Self::committed_totals`] if the disk fails.
     pub fn totals(&self) -> &Totals {
+        self.try_totals().unwrap_or(&self.standing.totals)
+    }
+    /// Sums over all records. The first call looks up every key in the write buffer.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn try_totals(&self) -> Result<&Totals, ViewError> {
+        if let Some(totals) = self.totals.get() {
+            return Ok(totals);
+        }
+        let mut totals = self.standing.totals;
+        for Write { space, key, value } in last_writes(self.buffered()) {
+            if let Some(before) = self.stored.get(*space, key)? {
+                totals.subtract(*space, key, &before);
+            }
+            if let Some(value) = value {
+                totals.add(*space, key, value);
+            }
+        }
+        Ok(self.totals.get_or_init(|| totals))
+    }
+    /// The sums without the write buffer: an estimate that reads nothing.
+    pub fn committed_totals(&self) -> &Totals {
         &self.standing.totals
     }
     /// Images received by the directory in its life.
@@ -277,11 +304,11 @@ impl View for StateView {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         let cached = self.cache.keeps(space);
         if cached && let Some(value) = self.cache.get(space, key, self.seq) {
-            return Ok(Some(value));
+            return Ok(value);
         }
         let value = self.uncached(space, key)?;
-        if cached && let Some(value) = &value {
-            self.cache.put(space, key, value, self.seq);
+        if cached {
+            self.cache.put(space, key, value.as_ref(), self.seq);
         }
         Ok(value)
     }

@@ -235,7 +235,9 @@ impl<'a> Life<'a> {
             let record = committed(index);
             self.open.state.apply(record.position, &record.payload)?;
             let totals = self.truth.totals(Some(record.position));
-            assert_eq!(*self.open.state.view().totals(), totals);
+            let view = self.open.state.view();
+            let counted = view.try_totals().map_err(|e| Fatal::new(e.to_string()))?;
+            assert_eq!(*counted, totals);
         }
         Ok(())
     }

@@ -146,8 +146,9 @@ fn only_a_checkpoint_survives_and_no_file_is_walked() {
     };
     append(&mut open, 0..30);
     let flushed = open.log.flush().unwrap();
+    let checkpoint = open.state.begin_checkpoint(flushed).unwrap().unwrap();
     let syncs = sim.syncs();
-    open.state.checkpoint(flushed).unwrap();
+    open.state.finish_checkpoint(checkpoint.write()).unwrap();
     assert_eq!(sim.syncs(), syncs + 2, "quick repair takes two");
     open.state.checkpoint(flushed).unwrap();
     assert_eq!(sim.syncs(), syncs + 2, "nothing new, nothing written");

@@ -162,7 +162,7 @@ pub(crate) async fn send(
     let hold = outgoing.space.hold();
     let begun = links.env().clock.mono();
     *outgoing.begun.lock() = begun;
-    let total_bytes = view.totals().stored_bytes();
+    let total_bytes = view.committed_totals().stored_bytes();
     *outgoing.current.lock() = Some((
         member,
         ImageProgress {

@@ -12,7 +12,7 @@ use std::{
 
 use flower_api::Revision;
 use flower_store::{
-    Checkpointed, LogPosition, Payload, State, StateStats, StateView, Verified, Views,
+    Applied, Checkpointed, LogPosition, Payload, State, StateStats, StateView, Verified, Views,
     sabotage::{Break, is_broken},
 };
 use futures::{Stream, StreamExt};
@@ -33,11 +33,15 @@ use crate::{
     consensus::types::{
         LogId, SnapshotMeta, StoredMembership, Types, log_id, position, record, stored_membership,
     },
-    env::{Env, Fatal, LaneId},
+    env::{Env, Fatal, LaneId, LaneLocal},
 };
 
-/// Entries applied in one job of the state lane: the view is published once for all of them.
+/// Entries applied before their callers are notified.
 const APPLY_AT_ONCE: usize = 128;
+/// Larger batches are applied on the state thread, so that they do not stall the async runtime.
+const INLINE_BYTES: u64 = 64 << 10;
+/// How long a status request waits for the state thread.
+const COUNT_LIMIT: Duration = Duration::from_millis(500);
 /// Bytes that may be applied during a checkpoint; further entries wait for it.
 const CHECKPOINT_BUFFER_BYTES: u64 = 2 << 20;
 /// How long a checkpoint waits for its log before it asks again.
@@ -67,14 +71,16 @@ pub(crate) struct StateStore(Arc<Shared>);
 
 struct Shared {
     env: Env,
-    /// Locked on the state lane, and for statistics.
+    /// Held for long only by the owner of `turn`.
     state: Mutex<State>,
     views: Views,
     log: FlushedLog,
     /// Held for a whole checkpoint or snapshot installation. Taken before `turn`.
     file: Arc<tokio::sync::Mutex<()>>,
     /// Serializes applying, installing and the start of a checkpoint.
-    turn: tokio::sync::Mutex<()>,
+    turn: Arc<tokio::sync::Mutex<()>>,
+    /// Held while the write buffer is committed in the background. Taken after `turn`.
+    committing: Arc<tokio::sync::Mutex<()>>,
     applied: watch::Sender<AppliedAt>,
     deployments: watch::Sender<u64>,
     checkpointed: watch::Sender<Option<Checkpointed>>,
@@ -107,7 +113,7 @@ impl StateStore {
         // Nothing has been applied since it was opened: this only says how far it is durable.
         let flushed = log.flush().await?;
         let durable = state.checkpoint(flushed).map_err(io::Error::other)?;
-        let stats = state.stats();
+        let stats = state.committed_stats();
         let replay_until = log.reader().bounds().last.map(|last| last.index);
         let applied = applied_at(&views.newest());
         let at = applied.position.map_or(0, |position| position.index);
@@ -117,7 +123,8 @@ impl StateStore {
             views,
             log,
             file: Arc::default(),
-            turn: tokio::sync::Mutex::new(()),
+            turn: Arc::default(),
+            committing: Arc::default(),
             applied: watch::Sender::new(applied),
             deployments: watch::Sender::new(0),
             checkpointed: watch::Sender::new(Some(durable)),
@@ -141,6 +148,19 @@ impl StateStore {
     /// The newest view.
     pub(crate) fn view(&self) -> Arc<StateView> {
         self.0.views.newest()
+    }
+
+    /// The newest view, with its totals computed on the state thread because that may read the disk.
+    pub(crate) async fn counted_view(&self) -> Arc<StateView> {
+        let count = self.on_lane(|shared| {
+            let view = shared.views.newest();
+            view.totals();
+            Ok(view)
+        });
+        match self.0.env.within(COUNT_LIMIT, count).await {
+            Some(Ok(view)) => view,
+            _ => self.view(),
+        }
     }
 
     /// How far the state has come, and every change of it.
@@ -192,7 +212,7 @@ impl StateStore {
     pub(crate) fn stats(&self) -> StateStats {
         match self.0.state.try_lock() {
             Some(state) => {
-                let fresh = state.stats();
+                let fresh = state.committed_stats();
                 *self.0.stats.lock() = fresh.clone();
                 fresh
             }
@@ -217,9 +237,9 @@ impl StateStore {
 
     /// Makes everything applied durable, after the log. Entries are applied meanwhile.
     pub(crate) async fn checkpoint(&self) -> io::Result<Checkpointed> {
-        // The jobs own this guard, because they go on if this future is dropped.
+        // The jobs own these guards, because they go on if this future is dropped.
         let file = self.0.file.clone().lock_owned().await;
-        let turn = self.0.turn.lock().await;
+        let turn = self.0.turn.clone().lock_owned().await;
         let applied = self.view().applied();
         let current = *self.0.checkpointed.borrow();
         if let Some(current) = current.filter(|c| c.position() == applied) {
@@ -237,11 +257,11 @@ impl StateStore {
             self.0.env.sleep(LOG_WAIT).await;
         };
         let begin = move |shared: &Shared| {
+            let _turn = turn;
             shared.dirty_bytes.store(0, Ordering::Relaxed);
             Ok((shared.state.lock().begin_checkpoint(log)?, file))
         };
         let (checkpoint, file) = self.on_lane(begin).await?;
-        drop(turn);
         let write = move |shared: &Shared| {
             if let Some(checkpoint) = checkpoint {
                 let begun = shared.env.clock.mono();
@@ -280,6 +300,26 @@ impl StateStore {
         }
     }
 
+    /// Commits the write buffer in the background, after the previous commit. The caller holds
+    /// `turn`, and everything else that writes the file queues behind it on the state lane.
+    async fn start_commit(&self) -> io::Result<()> {
+        let committing = self.0.committing.clone().lock_owned().await;
+        let Some(commit) = self.0.state.lock().begin_commit() else {
+            return Ok(());
+        };
+        let store = self.clone();
+        let write = move |_: &mut LaneLocal| {
+            let written = commit.write();
+            let finished = store.0.state.lock().finish_commit(written);
+            if let Err(fatal) = finished {
+                store.fail(fatal);
+            }
+            drop(committing);
+        };
+        let queued = self.0.env.lanes.submit(LaneId::State, Box::new(write));
+        queued.map_err(|gone| self.fail(gone))
+    }
+
     async fn on_lane<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Shared) -> Result<T, flower_store::Fatal> + Send + 'static,
@@ -294,13 +334,14 @@ impl StateStore {
     ) -> io::Result<T> {
         let shared = self.0.clone();
         let done = self.0.env.run_on(lane, move || work(&shared)).await;
-        let failed = match done {
-            Ok(Ok(value)) => return Ok(value),
-            Ok(Err(fatal)) => fatal.to_string(),
-            Err(gone) => gone.to_string(),
-        };
-        self.0.env.tasks.fail(Fatal::new(failed.clone()));
-        Err(io::Error::other(failed))
+        done.map_err(|gone| self.fail(gone))?
+            .map_err(|fatal| self.fail(fatal))
+    }
+
+    /// Stops the node.
+    fn fail(&self, why: impl ToString) -> io::Error {
+        self.0.env.tasks.fail(Fatal::new(why.to_string()));
+        io::Error::other(why.to_string())
     }
 
     /// The newest state as a snapshot; nothing is pinned until it is asked for.
@@ -343,8 +384,8 @@ impl Shared {
         });
     }
 
-    /// Runs on the state lane.
-    fn apply(&self, entries: Vec<ToApply>) -> Result<(), flower_store::Fatal> {
+    /// Applies entries with `step`, and returns whether the write buffer is full.
+    fn apply(&self, entries: Vec<ToApply>, step: Step) -> Result<bool, flower_store::Fatal> {
         self.note(&entries);
         let mut state = self.state.lock();
         let mut bytes = 0;
@@ -353,9 +394,10 @@ impl Shared {
             if Some(entry.position.index) <= self.replay_until {
                 self.replayed.fetch_add(1, Ordering::Relaxed);
             }
-            bytes += state.apply(entry.position, &entry.payload)?.bytes;
+            bytes += step(&mut state, entry.position, &entry.payload)?.bytes;
             told.extend(entry.responder);
         }
+        let full = state.is_full();
         drop(state);
         self.dirty_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.applied.send_replace(applied_at(&self.views.newest()));
@@ -363,9 +405,11 @@ impl Shared {
         for responder in told {
             responder.send(());
         }
-        Ok(())
+        Ok(full)
     }
 }
+
+type Step = fn(&mut State, LogPosition, &Payload) -> Result<Applied, flower_store::Fatal>;
 
 struct ToApply {
     position: LogPosition,
@@ -402,13 +446,21 @@ impl RaftStateMachine<Types> for StateStore {
                 });
             }
             let patches = batch.iter().flat_map(|entry| entry.payload.patches());
-            let bytes = self.dirty_bytes() + patches.map(|patch| patch.size()).sum::<u64>();
-            let _file = match bytes > CHECKPOINT_BUFFER_BYTES {
+            let bytes = patches.map(|patch| patch.size()).sum::<u64>();
+            let _file = match self.dirty_bytes() + bytes > CHECKPOINT_BUFFER_BYTES {
                 true => Some(self.0.file.lock().await),
                 false => None,
             };
             let _turn = self.0.turn.lock().await;
-            self.on_lane(move |shared| shared.apply(batch)).await?;
+            if bytes > INLINE_BYTES {
+                self.on_lane(move |shared| shared.apply(batch, State::apply))
+                    .await?;
+                continue;
+            }
+            let full = self.0.apply(batch, State::buffer);
+            if full.map_err(|fatal| self.fail(fatal))? {
+                self.start_commit().await?;
+            }
         }
         Ok(())
     }
@@ -435,7 +487,7 @@ impl RaftStateMachine<Types> for StateStore {
                 };
                 let mut state = shared.state.lock();
                 let made = verified.install(&mut state)?;
-                *shared.stats.lock() = state.stats();
+                *shared.stats.lock() = state.committed_stats();
                 drop(state);
                 shared.dirty_bytes.store(0, Ordering::Relaxed);
                 Ok(made)

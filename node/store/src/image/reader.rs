@@ -62,7 +62,7 @@ impl ImageReader {
 
     /// Bytes of all frames, nearly.
     pub fn total_bytes(&self) -> u64 {
-        let totals = self.view.totals();
+        let totals = self.view.committed_totals();
         totals.stored_bytes() + totals.all_records() * 4 + 4096
     }
 
@@ -73,7 +73,7 @@ impl ImageReader {
                 Stage::Done => return Ok(None),
                 Stage::Header => {
                     self.stage = Self::enter(0);
-                    return Ok(Some(self.header()));
+                    return self.header().map(Some);
                 }
                 Stage::Trailer => return Ok(Some(self.trailer())),
                 Stage::Space { space, from } => {
@@ -91,7 +91,8 @@ impl ImageReader {
         Space::from_number(number).map_or(Stage::Trailer, |space| Stage::Space { space, from })
     }
 
-    fn header(&mut self) -> Bytes {
+    fn header(&mut self) -> Result<Bytes, Fatal> {
+        let totals = self.view.try_totals();
         let standing = self.view.standing();
         let header = Header {
             applied: standing.applied,
@@ -100,12 +101,12 @@ impl ImageReader {
                 .view
                 .membership_position()
                 .zip(self.view.membership().map(|bytes| bytes.to_vec())),
-            totals: standing.totals,
+            totals: *totals.map_err(|e| Fatal::with(FileName::State, "reading a snapshot", e))?,
         };
         let mut body = MAGIC.to_vec();
         body.push(FORMAT);
         body.extend(encoded(&header));
-        self.seal(HEADER, &body)
+        Ok(self.seal(HEADER, &body))
     }
 
     fn trailer(&mut self) -> Bytes {

@@ -80,7 +80,7 @@ impl State {
             "a checkpoint at {position} with a log flushed up to {:?}",
             log.position()
         );
-        if self.buffer.entries > 0 {
+        if !self.buffer.patches.is_empty() {
             self.commit("a checkpoint")?;
         }
         let small = || matches!(self.disk.len(FILE), Ok(Some(..=MEASURED_FILE_BYTES)));

@@ -1,0 +1,75 @@
+//! Writes a sorted run of keys to a table, in bulk where new keys are adjacent.
+
+use std::ops::Bound;
+
+use flower_engine::Write;
+use redb::{Table, WriteTransaction};
+
+use crate::{tables, view::Totals};
+
+type Bytes = &'static [u8];
+
+/// A gap with fewer new keys than this does not repay the cost of a cursor.
+const MIN_BULK: usize = 4;
+
+/// Applies the sorted, distinct writes of one space and updates `totals`.
+pub(crate) fn write_run(
+    txn: &WriteTransaction,
+    mut run: &[&Write],
+    totals: &mut Totals,
+) -> Result<(), redb::Error> {
+    let mut table = txn.open_table(tables::of_space(run[0].space))?;
+    // New keys since the last attempt. Attempts back off while the keys are scattered.
+    let (mut inserted, mut patience) = (0, 1);
+    while let Some((write, rest)) = run.split_first() {
+        run = rest;
+        inserted += usize::from(write_one(&mut table, write, totals)?);
+        if inserted >= patience && run.len() >= MIN_BULK {
+            let filled = fill_gap(&mut table, run, totals)?;
+            run = &run[filled..];
+            (inserted, patience) = (0, if filled == 0 { 2 * patience } else { 1 });
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the key is new.
+fn write_one(
+    table: &mut Table<Bytes, Bytes>,
+    Write { space, key, value }: &Write,
+    totals: &mut Totals,
+) -> Result<bool, redb::Error> {
+    let before = match value {
+        Some(value) => {
+            totals.add(*space, key, value);
+            table.insert(&key[..], &value[..])?
+        }
+        None => table.remove(&key[..])?,
+    };
+    if let Some(before) = &before {
+        totals.subtract(*space, key, before.value());
+    }
+    Ok(value.is_some() && before.is_none())
+}
+
+/// Applies the leading writes that fall between two stored keys, and returns their number.
+fn fill_gap(
+    table: &mut Table<Bytes, Bytes>,
+    run: &[&Write],
+    totals: &mut Totals,
+) -> Result<usize, redb::Error> {
+    let mut cursor = table.lower_bound_mut(Bound::Included(&run[0].key[..]))?;
+    let fitting = match cursor.peek_next()? {
+        Some((next, _)) => run.partition_point(|write| write.key[..] < *next.value()),
+        None => run.len(),
+    };
+    let filled = if fitting < MIN_BULK { 0 } else { fitting };
+    for Write { space, key, value } in &run[..filled] {
+        if let Some(value) = value {
+            totals.add(*space, key, value);
+            cursor.insert_before(&key[..], &value[..])?;
+        }
+    }
+    cursor.close()?;
+    Ok(filled)
+}
