@@ -10,6 +10,7 @@ mod signals;
 use std::{process::ExitCode, sync::Arc, time::Duration};
 
 use flower_api::{limits::MIB, sizing::MemoryPlan};
+use tokio::runtime::{Handle, Runtime};
 
 use crate::{
     capacity::limits::{self, Policy},
@@ -140,11 +141,25 @@ pub(crate) fn abort_on_panic() {
 }
 
 /// The runtime of a node.
-pub(crate) fn runtime() -> Result<tokio::runtime::Runtime, String> {
+pub(crate) fn runtime() -> Result<Runtime, String> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build();
     runtime.map_err(|e| format!("cannot start the async runtime: {e}"))
+}
+
+/// One thread for Raft, unless there is only one CPU. Its tasks form a serial chain, so a thread
+/// pool would spend more on waking its other threads than it gains.
+fn consensus_runtime(requests: &Runtime) -> Result<Option<Runtime>, String> {
+    let build = || {
+        let mut builder = tokio::runtime::Builder::new_multi_thread();
+        builder.worker_threads(1).thread_name("flower-raft");
+        builder.enable_all().build()
+    };
+    let runtime = (requests.metrics().num_workers() > 1)
+        .then(build)
+        .transpose();
+    runtime.map_err(|e| format!("cannot start the consensus thread: {e}"))
 }
 
 /// How long a node waits for the end of a process that holds its data.
@@ -159,16 +174,18 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
         let prepared = Prepared::new(config, host)?;
         prepared.announce();
         abort_on_panic();
-        Ok((prepared, runtime()?))
+        let runtime = runtime()?;
+        Ok((prepared, consensus_runtime(&runtime)?, runtime))
     });
-    let (prepared, runtime) = match prepared {
+    let (prepared, consensus, runtime) = match prepared {
         Ok(ready) => ready,
         Err(why) => {
             eprintln!("flower: {why}");
             return ExitCode::from(exit::FAILED);
         }
     };
-    match runtime.block_on(until_stopped(prepared)) {
+    let consensus = consensus.as_ref().map(|runtime| runtime.handle().clone());
+    match runtime.block_on(until_stopped(prepared, consensus)) {
         Ok(Stop::Restart) => {
             eprintln!(
                 "flower: cannot restart: {}; start the node again",
@@ -206,16 +223,17 @@ fn restart() -> std::io::Error {
     }
 }
 
-async fn until_stopped(prepared: Prepared) -> Result<Stop, Fatal> {
+async fn until_stopped(prepared: Prepared, consensus: Option<Handle>) -> Result<Stop, Fatal> {
     let policy = Policy::of(&prepared.config);
     let mut signals = Signals::new()?;
-    let parts = tokio::select! {
+    let mut parts = tokio::select! {
         parts = parts(prepared, LOCK_PATIENCE) => parts?,
         name = signals.next() => {
             tracing::info!(signal = name, "stopped while waiting for the data directory lock");
             return Ok(Stop::Exit);
         }
     };
+    parts.env.tasks.set_consensus_runtime(consensus);
     let tasks = parts.env.tasks.clone();
     let running = tokio::select! {
         running = Running::start(parts) => running?,

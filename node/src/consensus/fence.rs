@@ -134,6 +134,10 @@ impl Shared {
         {
             return Ok(fence);
         }
+        let other = |(id, _): &(MemberId, String)| *id != self.links.me().member;
+        if let Some((member, address)) = self.leader().filter(other) {
+            return self.ask_leader(member, &address).await;
+        }
         let refused = match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
             Ok(linearizer) => {
                 // The library promises an id of the leadership that was confirmed.
@@ -151,12 +155,17 @@ impl Shared {
             .zip(refused.leader_node)
             .map(|(id, peer)| (MemberId(id), peer.address))
             .or_else(|| self.leader());
-        let Some((member, address)) = known.filter(|(id, _)| *id != self.links.me().member) else {
+        let Some((member, address)) = known.filter(other) else {
             return Err("no leader is known".into());
         };
+        self.ask_leader(member, &address).await
+    }
+
+    /// The other member confirms with a quorum that it leads, so `member` need not be current.
+    async fn ask_leader(&self, member: MemberId, address: &str) -> Answer {
         let asked = self
             .links
-            .call(member, &address, Purpose::Fence, &Request::Fence, ASK_LIMIT)
+            .call(member, address, Purpose::Fence, &Request::Fence, ASK_LIMIT)
             .await;
         match asked {
             Ok(Response::Fence(index)) => Ok(Fence { index, led: None }),
@@ -167,7 +176,8 @@ impl Shared {
     }
 
     fn leader(&self) -> Option<(MemberId, String)> {
-        let metrics = self.raft.metrics().borrow_watched().clone();
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
         let id = metrics.current_leader?;
         let peer = metrics.membership_config.get_node(&id)?;
         Some((MemberId(id), peer.address.clone()))

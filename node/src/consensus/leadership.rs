@@ -88,6 +88,36 @@ struct Follower {
     last_leader: Option<u64>,
 }
 
+/// The part of Raft's metrics that matters here. They change several times per entry, and copying
+/// all of them allocates.
+struct Progress {
+    failure: Option<String>,
+    is_member: bool,
+    state: ServerState,
+    current_term: u64,
+    current_leader: Option<u64>,
+    committed: Option<u64>,
+    last_log_index: Option<u64>,
+}
+
+impl Progress {
+    fn of(metrics: &RaftMetrics<Types>) -> Self {
+        Self {
+            failure: metrics
+                .running_state
+                .as_ref()
+                .err()
+                .map(ToString::to_string),
+            is_member: metrics.membership_config.get_node(&metrics.id).is_some(),
+            state: metrics.state,
+            current_term: metrics.current_term,
+            current_leader: metrics.current_leader,
+            committed: metrics.cluster_committed.as_ref().map(|id| id.index),
+            last_log_index: metrics.last_log_index,
+        }
+    }
+}
+
 impl Follower {
     async fn run(
         mut self,
@@ -96,18 +126,14 @@ impl Follower {
     ) -> Result<(), Fatal> {
         let mut progress = raft.metrics();
         loop {
-            let metrics = progress.borrow_watched().clone();
+            let metrics = Progress::of(&progress.borrow_watched());
             let at = *applied.borrow_and_update();
-            if let Err(error) = &metrics.running_state
+            if let Some(error) = &metrics.failure
                 && !self.env.tasks.is_stopping()
             {
                 return Err(Fatal::new(format!("consensus has stopped: {error}")));
             }
-            if metrics
-                .membership_config
-                .get_node(&self.me.member.0)
-                .is_some()
-            {
+            if metrics.is_member {
                 self.me
                     .admit()
                     .await
@@ -128,7 +154,7 @@ impl Follower {
         }
     }
 
-    fn publish(&mut self, metrics: &RaftMetrics<Types>, at: AppliedAt) {
+    fn publish(&mut self, metrics: &Progress, at: AppliedAt) {
         if metrics.current_leader.is_some() && metrics.current_leader != self.last_leader {
             self.last_leader = metrics.current_leader;
             self.counters.leader_changes.fetch_add(1, Ordering::Relaxed);
@@ -147,8 +173,12 @@ impl Follower {
             *before = now;
             changed
         });
-        let committed = metrics.cluster_committed.as_ref().map(|id| id.index);
-        let done = is_recovered(self.replay_until, committed, metrics.last_log_index, at);
+        let done = is_recovered(
+            self.replay_until,
+            metrics.committed,
+            metrics.last_log_index,
+            at,
+        );
         self.recovered
             .send_if_modified(|before| done && !std::mem::replace(before, true));
     }

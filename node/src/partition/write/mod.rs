@@ -66,7 +66,8 @@ enum Deferred {
 
 impl Writer {
     /// Starts the sequencer, which runs until the node stops.
-    pub fn start(parts: WriterParts, settings: LaneSettings) -> Self {
+    pub fn start(mut parts: WriterParts, settings: LaneSettings) -> Self {
+        parts.env.tasks = parts.env.tasks.for_consensus();
         let tasks = parts.env.tasks.clone();
         let writer = Self(Arc::new(Shared {
             tasks: tasks.clone(),

@@ -73,6 +73,8 @@ struct Inner {
     closing: CancellationToken,
     outboxes: Mutex<BTreeMap<Number, (Owner, Outbox)>>,
     steps: AtomicU64,
+    /// Wakes the task that follows applied entries, which sleeps while there are no watches.
+    opened: Notify,
 }
 
 /// Whether the client may still see what it watches; asked again and again.
@@ -118,6 +120,7 @@ impl Watches {
             closing: CancellationToken::new(),
             outboxes: Mutex::default(),
             steps: AtomicU64::new(0),
+            opened: Notify::new(),
         }));
         let follower = watches.clone();
         env.tasks
@@ -132,9 +135,11 @@ impl Watches {
         let mut tick = inner.env.tick(TICK);
         loop {
             inner.queries.catch_up();
+            let watched = inner.queries.board().hub.watches() > 0;
             tokio::select! {
                 () = inner.env.tasks.stopping() => return Ok(()),
-                changed = applied.changed() => if changed.is_err() {
+                () = inner.opened.notified(), if !watched => {}
+                changed = applied.changed(), if watched => if changed.is_err() {
                     inner.env.tasks.stopping().await;
                     return Ok(());
                 },
@@ -215,6 +220,7 @@ impl Watches {
             board.watch(wanted.asks.iter().map(|ask| ask.key.clone()));
             board.wakes(id.number, news.clone());
         }
+        inner.opened.notify_one();
         let (outbox, stream) = outbox::outbox(inner.env.clock.clone());
         inner
             .outboxes
