@@ -2,15 +2,18 @@
 
 use std::process::ExitCode;
 
+#[cfg(feature = "mimalloc")]
+use flower_node::host::allocator::Allocator;
+
 #[cfg(feature = "count-allocations")]
 #[global_allocator]
-static ALLOCATOR: flower_node::host::allocations::Counting<mimalloc::MiMalloc> =
-    flower_node::host::allocations::Counting(mimalloc::MiMalloc);
+static ALLOCATOR: flower_node::host::allocations::Counting<Allocator> =
+    flower_node::host::allocations::Counting(Allocator);
 
 /// Chosen with `cargo e2e bench allocator`.
 #[cfg(all(feature = "mimalloc", not(feature = "count-allocations")))]
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 fn main() -> ExitCode {
     flower_node::cli::run()

@@ -79,7 +79,7 @@ impl Deployment {
 
     /// The name under which an index is stored.
     pub(crate) fn stored_index<'a>(&'a self, table: &str, index: &'a str) -> &'a str {
-        let found = self.index_names.get(&format!("{table}.{index}"));
+        let found = self.index_names.get(&[table, ".", index].concat());
         found.map_or(index, String::as_str)
     }
 

@@ -9,6 +9,7 @@ pub mod error;
 pub mod jobs;
 pub mod js;
 pub mod limits;
+mod log_scope;
 pub mod partition;
 mod problem;
 pub mod sequencer;
@@ -22,6 +23,7 @@ pub use deploy::{DeployError, Deployment, PlannedDeployment};
 pub use error::CallError;
 pub use error::ViewError;
 pub use js::{BundleError, Cost, Deadline, Evaluated, Isolate, Limits, Stamp, inspect};
+pub use log_scope::LogScope;
 pub use txn::reads::{ReadSet, ReadSetBuilder, Window};
 
 // Module paths of the first release.

@@ -127,8 +127,8 @@ impl Lane {
         }
     }
 
-    /// Keeps a batch of mutations open for up to `ms` while other calls are in progress. A lone
-    /// call never waits, and a slow one delays finished calls by at most `ms`.
+    /// Keeps a batch of mutations open for up to `ms` while other calls are in progress, or three
+    /// times as long under a backlog. A lone call never waits.
     #[must_use]
     pub fn with_linger(mut self, ms: u64) -> Self {
         self.linger_ms = ms;
@@ -138,6 +138,11 @@ impl Lane {
     /// Whether a work under this receipt's record key is under way.
     pub fn in_flight(&self, record_key: &[u8]) -> bool {
         self.keys.contains_key(record_key)
+    }
+
+    /// The earliest caller that still waits for a job.
+    pub fn first_caller(&self, job: JobId) -> Option<Ticket> {
+        self.waiting.first(job)
     }
 
     /// Works that wait to be admitted.
@@ -487,7 +492,10 @@ impl Lane {
         // With half of the calls in each, one batch replicates while the next is evaluated.
         let large = batch.patches.len() >= self.queue.len().max(LARGE_BATCH);
         let ready = self.proposed.is_empty() && (idle || large);
-        Some(batch.opened_ms + self.linger_ms).filter(|until| !ready && now.mono_ms < *until)
+        // Under a backlog, callers spend most of their time in the queue, which larger batches drain faster.
+        let factor = 1 + (self.queue.len() / LARGE_BATCH).min(2) as u64;
+        Some(batch.opened_ms + factor * self.linger_ms)
+            .filter(|until| !ready && now.mono_ms < *until)
     }
 
     fn propose(&mut self, now: Now, out: &mut Vec<Effect>) {

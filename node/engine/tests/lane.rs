@@ -771,3 +771,19 @@ fn a_batch_lingers_only_for_calls_in_progress_and_only_briefly() {
         "two mutations and the revision"
     );
 }
+
+#[test]
+fn a_batch_lingers_at_most_three_times_as_long_under_a_backlog() {
+    let mut bench = Bench::new(LaneSettings::default());
+    bench.lane = bench.lane.with_linger(10);
+    bench.lead(1);
+    let (job, ..) = preparing(&bench.call(0, "first", "{}"));
+    for ticket in 1..200 {
+        bench.call(ticket, &format!("queued-{ticket}"), "{}");
+    }
+    bench.prepared(job, 10);
+    for (now_ms, batches) in [(29, 0), (30, 1)] {
+        bench.now.mono_ms = now_ms;
+        assert_eq!(proposed(&bench.step(Event::Deadline)).len(), batches);
+    }
+}

@@ -5,6 +5,8 @@
 
 #[cfg(feature = "count-allocations")]
 pub mod allocations;
+#[cfg(feature = "mimalloc")]
+pub mod allocator;
 pub mod cgroup;
 pub mod footprint;
 

@@ -18,7 +18,7 @@ use flower_api::{
     Revision,
     wire::{Problem, code, header},
 };
-use flower_engine::partition::Partition;
+use flower_engine::{LogScope, partition::Partition};
 use futures::FutureExt;
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version,
@@ -26,7 +26,7 @@ use http::{
     request::Parts,
 };
 use tower::ServiceExt;
-use tracing::{Instrument, Span};
+use tracing::Span;
 
 use super::{
     Front,
@@ -225,6 +225,12 @@ impl Call {
         Ok(service)
     }
 
+    /// Gives the application's log lines this request's id and path.
+    pub(super) fn log_scope(&self) -> LogScope {
+        let (id, uri) = (self.id.clone(), self.parts.uri.clone());
+        LogScope::new(move || span(&id, &uri))
+    }
+
     pub(super) fn origin(&self) -> Origin {
         Origin {
             request_id: self.id.clone(),
@@ -280,11 +286,6 @@ pub(super) async fn serve(
     let id = front.request_id(&parts);
     let begun = front.0.env.clock.mono();
     let uri = parts.uri.clone();
-    // A query opens its span only on a cache miss.
-    let scope = match kind {
-        Some(CallKind::Query) => Span::none(),
-        _ => span(&id, &uri),
-    };
     let answer = async {
         let identity = front.identify(&parts).await?;
         let mut call = prepare(&front, identity, parts, &id)?;
@@ -295,7 +296,7 @@ pub(super) async fn serve(
             kind = None;
             return Ok(response);
         }
-        run.run(call, body).instrument(scope).await
+        run.run(call, body).await
     };
     let answer = answer.await;
     if let Err(problem) = &answer
@@ -316,7 +317,7 @@ pub(super) async fn serve(
 }
 
 /// The span that adds a request id to log lines. It has the highest level, so no filter drops it.
-pub(super) fn span(id: &str, uri: &http::Uri) -> Span {
+fn span(id: &str, uri: &http::Uri) -> Span {
     tracing::error_span!("call", request_id = id, path = uri.path())
 }
 

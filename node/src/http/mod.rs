@@ -279,9 +279,10 @@ impl Front {
         let mut random = [0; 10];
         self.0.ids.lock().fill_bytes(&mut random);
         let wall_ms = self.0.env.clock.wall_ms();
-        uuid::Builder::from_unix_timestamp_millis(wall_ms, &random)
-            .into_uuid()
-            .to_string()
+        let id = uuid::Builder::from_unix_timestamp_millis(wall_ms, &random).into_uuid();
+        id.hyphenated()
+            .encode_lower(&mut uuid::Uuid::encode_buffer())
+            .to_owned()
     }
 
     fn deadline(&self) -> Mono {

@@ -1,6 +1,6 @@
 //! Mutations over HTTP, and the receipts that they leave.
 
-use std::sync::Arc;
+use std::{pin::pin, sync::Arc};
 
 use axum::{
     body::Body,
@@ -16,7 +16,7 @@ use flower_engine::{
     lane::{Mutation, Reply},
     receipt::{Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
-use http::StatusCode;
+use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
@@ -24,12 +24,12 @@ use super::{
     Front, args,
     calls::{Answer, Call, json, passed_on, serve},
     names,
-    problem::{malformed, respond, set},
+    problem::{malformed, respond, set, set_text, set_unique},
 };
 use crate::{
     group::service::Found,
     metrics::CallKind,
-    net::dial,
+    net::{dial, scoped::scoped},
     partition::write::route::{Routed, another_answer},
 };
 
@@ -43,7 +43,7 @@ pub(super) async fn mutation(State(front): State<Front>, mut request: Request) -
     let mut response = serve(front, Some(CallKind::Mutation), request, run_mutation).await;
     // Whatever came of it, a retry needs the key.
     if let Some(key) = key {
-        response.headers_mut().insert(names::IDEMPOTENCY_KEY, key);
+        set_unique(response.headers_mut(), names::IDEMPOTENCY_KEY, key);
     }
     response
 }
@@ -88,7 +88,8 @@ async fn run_mutation(call: Call, body: Body) -> Answer {
         caller,
     };
     let origin = call.origin();
-    match service.router.mutate(wanted, &share, &origin).await? {
+    let routed = pin!(service.router.mutate(wanted, &share, &origin));
+    match scoped(call.log_scope(), routed).await? {
         Routed::There(answer) => match refusal(&answer) {
             Some(problem) => Err(problem),
             None => Ok(passed_on(answer)),
@@ -130,12 +131,13 @@ fn mutated(reply: Reply, id: &str) -> Answer {
         }
     };
     let headers = response.headers_mut();
-    set(headers, names::REQUEST_ID, id);
-    set(headers, names::REVISION, receipt.revision);
-    set(headers, names::REPLAYED, replayed);
-    set(headers, names::RECEIPT_EXPIRES, rfc3339(receipt.until_ms));
+    set_unique(headers, names::REQUEST_ID, id);
+    set_unique(headers, names::REVISION, receipt.revision.0);
+    let replayed = HeaderValue::from_static(if replayed { "true" } else { "false" });
+    headers.insert(names::REPLAYED, replayed);
+    set_unique(headers, names::RECEIPT_EXPIRES, &rfc3339(receipt.until_ms));
     if let Some(deployment) = deployment {
-        set(headers, names::DEPLOYMENT, deployment);
+        set_text(headers, names::DEPLOYMENT, &deployment);
     }
     Ok(response)
 }

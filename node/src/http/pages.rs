@@ -90,6 +90,11 @@ fn shown(text: &str) -> String {
 
 /// Whether a name, perhaps with a port, leads to this computer whatever a name server says.
 fn is_loopback(name: &str) -> bool {
+    if let Some(("127.0.0.1" | "localhost", port)) = name.split_once(':')
+        && port.parse::<u16>().is_ok()
+    {
+        return true;
+    }
     let Ok(name) = name.parse::<Authority>() else {
         return false;
     };

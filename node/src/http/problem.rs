@@ -49,6 +49,19 @@ pub(super) fn set_text(headers: &mut http::HeaderMap, name: impl IntoHeaderName,
     }
 }
 
+/// Sets a header that differs in every response. HTTP/2 then keeps it out of its compression table,
+/// where it would evict the headers that repeat.
+pub(super) fn set_unique(
+    headers: &mut http::HeaderMap,
+    name: impl IntoHeaderName,
+    value: impl TryInto<HeaderValue>,
+) {
+    if let Ok(mut value) = value.try_into() {
+        value.set_sensitive(true);
+        headers.insert(name, value);
+    }
+}
+
 /// The value of a header that may be given once.
 pub(super) fn only(
     headers: &http::HeaderMap,

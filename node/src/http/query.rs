@@ -8,18 +8,22 @@ use axum::{
 };
 use flower_api::wire::ReadClass;
 use http::{HeaderValue, StatusCode, header as standard};
-use tracing::Instrument;
 
 use super::{
     Front, args,
-    calls::{Answer, Call, json, serve, span},
+    calls::{Answer, Call, json, serve},
     names,
-    problem::{malformed, set, set_text},
+    problem::{malformed, set, set_text, set_unique},
 };
 use crate::{
     metrics::CallKind,
-    partition::read::query::{Key, canonical, is_named},
+    net::scoped::scoped,
+    partition::read::query::{Key, canonical, is_canonical, is_named},
 };
+
+const LOCAL: HeaderValue = HeaderValue::from_static("local");
+const VARY: HeaderValue = HeaderValue::from_static("authorization, flower-read");
+const CACHE_CONTROL: HeaderValue = HeaderValue::from_static("private, no-cache");
 
 pub(super) async fn query(State(front): State<Front>, request: Request) -> Response {
     serve(front, Some(CallKind::Query), request, run_query).await
@@ -32,8 +36,12 @@ async fn run_query(call: Call, body: Body) -> Answer {
         None => ReadClass::Local,
     };
     let (args, share) = args::read(&call, body).await?;
-    let args =
-        canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))?;
+    let args = match is_canonical(&args) {
+        true => args,
+        false => {
+            canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))?
+        }
+    };
     let service = call.service()?;
     if let ReadClass::Session { min } = &mut class {
         *min = call.session_floor(&service, *min);
@@ -43,9 +51,7 @@ async fn run_query(call: Call, body: Body) -> Answer {
         Some(answer) => answer,
         None => {
             let query = service.reader.query_key(&key, &share, class, call.deadline);
-            Box::pin(query)
-                .instrument(span(&call.id, &call.parts.uri))
-                .await?
+            scoped(call.log_scope(), Box::pin(query).as_mut()).await?
         }
     };
     // What is no printable text names no result.
@@ -60,16 +66,15 @@ async fn run_query(call: Call, body: Body) -> Answer {
         }
     };
     let headers = response.headers_mut();
-    set_text(headers, names::REQUEST_ID, &call.id);
+    set_unique(headers, names::REQUEST_ID, &call.id);
     headers.insert(names::REVISION, answer.revision.0.into());
     set_text(headers, names::DEPLOYMENT, &answer.deployment);
-    set(headers, names::READ_SERVED, class);
-    set(headers, standard::ETAG, answer.etag);
-    let vary = HeaderValue::from_static("authorization, flower-read");
-    headers.insert(standard::VARY, vary);
-    headers.insert(
-        standard::CACHE_CONTROL,
-        HeaderValue::from_static("private, no-cache"),
-    );
+    match class {
+        ReadClass::Local => drop(headers.insert(names::READ_SERVED, LOCAL)),
+        class => set(headers, names::READ_SERVED, class),
+    }
+    set_unique(headers, standard::ETAG, &answer.etag.quoted()[..]);
+    headers.insert(standard::VARY, VARY);
+    headers.insert(standard::CACHE_CONTROL, CACHE_CONTROL);
     Ok(response)
 }

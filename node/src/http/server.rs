@@ -15,7 +15,7 @@ use std::{
 };
 
 use axum::{body::Body, response::Response};
-use futures::FutureExt;
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http::{Request, Version};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
@@ -147,10 +147,14 @@ impl Doors {
                 };
                 let connection = connection.accept(stream, api, from);
                 world.tasks.spawn_brief("connection", async move {
+                    // Unlike `select!`, the set polls these only after they have been woken.
+                    let mut evicted = FuturesUnordered::from_iter([
+                        reader.refused().left_future(),
+                        seat.needed().right_future(),
+                    ]);
                     let ended = tokio::select! {
                         biased;
-                        () = reader.refused() => Ok(()),
-                        () = seat.needed() => Ok(()),
+                        _ = evicted.next() => Ok(()),
                         ended = connection => ended,
                     };
                     if let Err(error) = ended {

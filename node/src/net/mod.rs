@@ -2,5 +2,6 @@
 
 pub mod dial;
 pub mod forward;
+pub(crate) mod scoped;
 pub mod share;
 pub mod tls;

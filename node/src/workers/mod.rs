@@ -12,11 +12,10 @@ use std::sync::{
 };
 
 use flower_api::wire::Problem;
-use flower_engine::{Deadline, Limits};
+use flower_engine::{Deadline, Limits, LogScope};
 use parking_lot::{Mutex, MutexGuard};
 use rand::rngs::StdRng;
 use tokio::sync::{Notify, oneshot};
-use tracing::Span;
 
 use crate::env::{Env, LaneId, LaneLocal, Mono};
 use isolates::Desk;
@@ -72,7 +71,7 @@ pub(crate) struct Request<'a> {
     /// The latest start time.
     pub deadline: Mono,
     /// Gives the application's log lines the caller's request id.
-    pub span: Span,
+    pub scope: LogScope,
 }
 
 /// Removes a job from its queue when its caller goes away.
@@ -236,7 +235,7 @@ impl Workers {
             purpose,
             bundle,
             deadline,
-            span: Span::current(),
+            scope: LogScope::current(),
         };
         let (send, result) = oneshot::channel();
         let cancel = Cancel(
@@ -286,10 +285,9 @@ impl Workers {
         let env = &self.0.env;
         let start = || env.tasks.spawn("workers", self.clone().supervise());
         self.0.supervisor.call_once(start);
-        let span = request.span;
-        let work: Work = Box::new(move |isolates, deadline| {
-            Box::new(span.in_scope(|| work(isolates, deadline)))
-        });
+        let mut scope = request.scope;
+        let work: Work =
+            Box::new(move |isolates, deadline| Box::new(scope.run(|| work(isolates, deadline))));
         let done: Done = Box::new(move |result| {
             let typed = result.and_then(|output| output.downcast().map_err(|_| panicked().into()));
             done(typed.map(|output| *output));

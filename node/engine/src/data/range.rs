@@ -77,7 +77,8 @@ pub(crate) fn bounds(
     tail: IdTail,
     wanted: &Map<String, Value>,
 ) -> Result<KeyRange, String> {
-    let mut key = prefix.to_vec();
+    let mut key = Vec::with_capacity(prefix.len() + 48);
+    key.extend_from_slice(prefix);
     let mut used = 0;
     for (field, ty) in fields {
         match wanted.get(*field) {

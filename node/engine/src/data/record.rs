@@ -29,10 +29,8 @@ pub(crate) fn table_prefix(table: &str) -> Vec<u8> {
 
 /// The key of a row.
 pub(crate) fn row_key(table: &str, id: &str) -> Vec<u8> {
-    let mut key = table_prefix(table);
-    key.extend_from_slice(id.as_bytes());
-    key.extend_from_slice(ROW_TAIL);
-    key
+    let (root, table) = (PartitionId::ROOT.as_bytes(), table.as_bytes());
+    [root, b"\0", table, b"\0", id.as_bytes(), ROW_TAIL].concat()
 }
 
 /// The id in the key of a row; absent for a key of another form.
@@ -50,9 +48,12 @@ pub(crate) fn id_of_index_key(key: &[u8]) -> Option<&str> {
 
 /// What begins the keys of all entries of an index, `physical` being its stored name.
 pub(crate) fn index_prefix(table: &str, physical: &str) -> Vec<u8> {
-    let mut key = table_prefix(table);
-    key.extend_from_slice(physical.as_bytes());
-    key.push(0);
+    // With room for the rest of a typical key.
+    let mut key = Vec::with_capacity(64);
+    for part in [PartitionId::ROOT, table, physical] {
+        key.extend_from_slice(part.as_bytes());
+        key.push(0);
+    }
     key
 }
 
@@ -106,7 +107,7 @@ pub(crate) fn body(value: &[u8]) -> Option<&str> {
 pub(crate) fn with_id(id: &str, body: &str) -> String {
     let rest = body.strip_prefix('{').unwrap_or(body);
     let comma = if rest == "}" { "" } else { "," };
-    format!("{{\"id\":\"{id}\"{comma}{rest}")
+    ["{\"id\":\"", id, "\"", comma, rest].concat()
 }
 
 /// Adds the defaults of fields that were declared after the row was last written.
@@ -142,14 +143,17 @@ pub(crate) fn with_defaults(table: &Table, body: String) -> Option<String> {
 pub(crate) fn canonical(name: &str, table: &Table, row: &mut Row) -> Result<String, String> {
     types::validate_row(table, row)
         .map_err(|errors| format!("invalid row for {name}: {}", Errors(errors).text()))?;
-    let mut ordered = Row::new();
-    for (field, ty) in &table.fields {
-        let optional = matches!(ty, FieldType::Optional { .. });
-        if let Some(value) = row.remove(field).filter(|v| !(optional && v.is_null())) {
-            ordered.insert(field.clone(), value);
+    let mut pairs = table.fields.iter().zip(&*row);
+    if !pairs.all(|((field, _), (key, value))| field == key && !value.is_null()) {
+        let mut ordered = Row::with_capacity(row.len());
+        for (field, ty) in &table.fields {
+            let optional = matches!(ty, FieldType::Optional { .. });
+            if let Some(value) = row.remove(field).filter(|v| !(optional && v.is_null())) {
+                ordered.insert(field.clone(), value);
+            }
         }
+        *row = ordered;
     }
-    *row = ordered;
     serde_json::to_string(row)
         .map_err(|e| format!("a row of {name} cannot be represented as JSON: {e}"))
 }

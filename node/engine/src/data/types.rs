@@ -30,6 +30,14 @@ impl Errors {
             });
         }
     }
+    /// Validates a nested value. Its pointer is built only if it has errors.
+    fn nested(&mut self, ty: &FieldType, value: &Value, pointer: impl Fn() -> String) {
+        let known = self.0.len();
+        check(ty, value, "", self);
+        for error in &mut self.0[known..] {
+            error.pointer.insert_str(0, &pointer());
+        }
+    }
     /// For one line of text.
     pub fn text(&self) -> String {
         let show = |e: &FieldError| match e.pointer.as_str() {
@@ -172,7 +180,7 @@ pub(crate) fn check(ty: &FieldType, value: &Value, pointer: &str, errors: &mut E
                 errors.add(pointer, format!("must have at most {max} items, not {n}"));
             }
             for (at, value) in items.iter().enumerate() {
-                check(item, value, &format!("{pointer}/{at}"), errors);
+                errors.nested(item, value, || format!("{pointer}/{at}"));
             }
         }
         (FieldType::Record { fields }, Value::Object(object)) => {
@@ -270,7 +278,7 @@ pub(crate) fn check_fields(
 ) {
     for (field, ty) in fields {
         match object.get(field) {
-            Some(value) => check(ty, value, &child(pointer, field), errors),
+            Some(value) => errors.nested(ty, value, || child(pointer, field)),
             None if matches!(ty, FieldType::Optional { .. }) => {}
             None => errors.add(
                 &child(pointer, field),

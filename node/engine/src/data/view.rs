@@ -98,8 +98,12 @@ impl Patch {
             .sum()
     }
 
-    /// What this patch says of `key`: nothing, a deletion, or a value.
+    /// The write of `key`, if any: a value or a deletion.
     pub fn get(&self, space: Space, key: &[u8]) -> Option<Option<&Bytes>> {
+        // Every call looks up metadata, which sorts first and which mutations rarely write.
+        if self.writes.first()?.space > space {
+            return None;
+        }
         let at = self
             .writes
             .binary_search_by(|w| (w.space, &w.key[..]).cmp(&(space, key)))
@@ -130,11 +134,11 @@ impl Patch {
         let start = writes.partition_point(|w| {
             w.space < space || w.space == space && !within(&w.key, from, Bound::Unbounded)
         });
-        let end = writes.partition_point(|w| {
-            w.space < space || w.space == space && within(&w.key, Bound::Unbounded, to)
-        });
-        // Bounds the wrong way round hold nothing.
-        writes.get(start..end).unwrap_or_default()
+        let inside = |w: &Write| w.space == space && within(&w.key, Bound::Unbounded, to);
+        match &writes[start..] {
+            rest @ [first, ..] if inside(first) => &rest[..rest.partition_point(inside)],
+            _ => &[],
+        }
     }
 
     /// Whether the order that the type promises holds; for patches from disk or peers.
@@ -170,6 +174,9 @@ impl PatchBuilder {
     }
     /// What has been collected for `key`.
     pub fn get(&self, space: Space, key: &[u8]) -> Option<Option<&Bytes>> {
+        if self.is_empty() {
+            return None;
+        }
         self.writes
             .get(&(space, Bytes::copy_from_slice(key)))
             .map(Option::as_ref)
@@ -181,6 +188,9 @@ impl PatchBuilder {
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
     ) -> btree_map::Range<'_, (Space, Bytes), Option<Bytes>> {
+        if self.is_empty() {
+            return btree_map::Range::default();
+        }
         self.writes.range(bounds(space, from, to))
     }
     /// Bytes of keys and values, as of the sealed patch.

@@ -50,7 +50,7 @@ pub(super) fn find<'a>(
     kind: FunctionKind,
     name: &str,
 ) -> Result<&'a Function, CallError> {
-    let shown: String = name.chars().take(64).collect();
+    let shown = format_args!("{name:.64}");
     let detail = match declaration(manifest, name) {
         Some(function) if function.kind == kind => return Ok(function),
         Some(function) => {

@@ -270,14 +270,14 @@ impl Engine {
     }
 }
 
-fn outcome(answer: String) -> Outcome {
-    let (Some(letter), json) = (answer.chars().next(), answer.get(1..).unwrap_or_default()) else {
+fn outcome(mut answer: String) -> Outcome {
+    if answer.is_empty() {
         return Outcome::Broken("the JavaScript runtime returned no result".into());
-    };
-    match letter {
-        'r' => Outcome::Result(json.to_owned()),
-        'f' => Outcome::Fault(json.to_owned()),
-        _ => Outcome::Error(json.to_owned()),
+    }
+    match answer.remove(0) {
+        'r' => Outcome::Result(answer),
+        'f' => Outcome::Fault(answer),
+        _ => Outcome::Error(answer),
     }
 }
 

@@ -7,6 +7,7 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 use rquickjs::{Ctx, Error, Exception, Function, Object, object::Property};
 
 use crate::{
+    LogScope,
     derived::{Ended, Step},
     error::CallError,
     txn::{
@@ -15,7 +16,7 @@ use crate::{
     },
 };
 
-use super::{callee, calls::UNIQUE_ERROR, meter::Meter};
+use super::{callee, calls::UNIQUE_ERROR, meter::Meter, row::Row};
 
 /// Lines that one call may log.
 const MOST_LINES: u32 = 100;
@@ -135,7 +136,7 @@ pub(super) fn functions<'js>(
 
 fn rows<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Error> {
     acts!(host, ctx, slot, "get", |db, table: String, id: String| {
-        Ok(db.get(&table, &id)?.unwrap_or_default())
+        Ok(Row(db.get(&table, &id)?.unwrap_or_default()))
     });
     acts!(
         host,
@@ -205,6 +206,7 @@ fn ranges<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Er
         "first",
         |db, table: String, index: String, range: String, desc: bool, most: f64| {
             db.first(&wanted(&table, &index, &range, desc, most))
+                .map(Row)
         }
     );
     acts!(host, ctx, slot, "next", |db, cursor: f64, most: f64| {
@@ -395,6 +397,7 @@ pub(super) fn log<'js>(ctx: &Ctx<'js>, slot: &Slot) -> Result<Function<'js>, Err
         }
         let end = text.floor_char_boundary(LINE_BYTES);
         let text = &text[..end];
+        let _span = LogScope::enter();
         match level.as_str() {
             "error" => tracing::error!(target: "app", "{text}"),
             "warn" => tracing::warn!(target: "app", "{text}"),

@@ -26,6 +26,7 @@ use super::{
 };
 
 use crate::{
+    LogScope,
     admin::import::Roots,
     data::view::{PatchBuilder, View},
     deploy::{self, Build, Deployment, PageTask},
@@ -215,6 +216,7 @@ impl Isolate {
         };
         judged.map_err(|failure| {
             let failure = self.locate(failure);
+            let _span = LogScope::enter();
             match (&failure.log, &failure.error) {
                 (Some(why), _) => tracing::warn!(target: "app", function = name, "{why}"),
                 (None, CallError::Refused(problem)) if problem.code == code::BUDGET => {

@@ -61,12 +61,12 @@
    */
   function encode(value, context) {
     if (value === undefined) return "null";
-    if (typeof value === "string") return stringify(value);
     try {
       return encodePlain(value) ?? stringify(value, check) ?? "null";
     } catch (error) {
       throw error instanceof Loss ? new TypeError(`${context}: ${error.message}`) : error;
     }
   }
+  encode.plain = encodePlain;
   return encode;
 };

@@ -17,6 +17,7 @@ mod meter;
 mod names;
 mod plain;
 mod promises;
+mod row;
 pub mod source_map;
 mod stack;
 

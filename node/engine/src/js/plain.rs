@@ -76,9 +76,12 @@ impl Encoder {
 
     /// Fails for an unpaired surrogate.
     fn string(&mut self, value: &Value<'_>) -> Option<()> {
-        let text = value.as_string()?;
+        let text = value.as_string()?.clone();
         (self.out.len() + length(value)? <= MAX_BYTES).then_some(())?;
-        serde_json::to_writer(&mut self.out, &text.to_string().ok()?).ok()
+        let text = text.to_cstring().ok()?;
+        // SAFETY: the C string has this many bytes and outlives the slice.
+        let bytes = unsafe { std::slice::from_raw_parts(text.as_ptr().cast(), text.len()) };
+        serde_json::to_writer(&mut self.out, str::from_utf8(bytes).ok()?).ok()
     }
 
     fn array(&mut self, array: &Object<'_>, depth: usize) -> Option<()> {

@@ -7,7 +7,7 @@
   const KIND = Symbol.for("flower.kind");
   const { stringify } = JSON;
   const { parse } = stamp;
-  const { freeze, keys: keysOf, values: valuesOf, isFrozen } = Object;
+  const { freeze, preventExtensions, keys: keysOf, values: valuesOf, isFrozen } = Object;
   const isArray = Array.isArray;
   const CHUNK = 64;
 
@@ -21,6 +21,8 @@
   }
 
   const fromText = (text) => deepFreeze(parse(text));
+  // Most single rows arrive decoded; see row.rs.
+  const fromRow = (row) => (typeof row === "string" ? fromText(row) : row);
 
   // --- unsupported arguments, which would otherwise be ignored --------------------------------
 
@@ -92,6 +94,9 @@
     if (typeof where !== "object" || where === null || isArray(where)) {
       throw new TypeError(`${name}.range() takes an object: { field: value or { gt, gte, lt, lte } }`);
     }
+    // Plain data has no invalid bounds.
+    const text = encode.plain(where);
+    if (text !== undefined) return text;
     const fields = keysOf(where);
     for (let i = 0; i < fields.length; i++) {
       const field = fields[i];
@@ -118,35 +123,34 @@
     throw new TypeError(`page({ ${name} }): the cursor must be the string returned with the previous page`);
   }
 
+  const ASCENDING = freeze({ desc: false, limit: -1, test: undefined });
+
+  // It has few fields because QuickJS reallocates an object as they are added.
   class Range {
-    #table;
-    #index;
+    // `{ table, index, values }`. With `values`, it reads a derived value, which must be settled first.
+    #source;
     #where;
-    #desc;
-    #limit;
-    // Whether it goes over the values of a derived value, which then must be up to date.
-    #values;
-    // The predicate of a filtered range.
-    #test;
-    constructor(table, index, where, desc, limit, values, test) {
-      this.#table = table;
-      this.#index = index;
+    // `{ desc, limit, test }`, where `test` is the predicate of a filtered range.
+    #scan;
+    constructor(source, where, scan) {
+      this.#source = source;
       this.#where = where;
-      this.#desc = desc;
-      this.#limit = limit;
-      this.#values = values;
-      this.#test = test;
-      freeze(this);
+      this.#scan = scan;
+      preventExtensions(this);
+    }
+    #with(changes) {
+      return new Range(this.#source, this.#where, { ...this.#scan, ...changes });
     }
     #fresh() {
-      if (this.#values) settle(false);
+      if (this.#source.values) settle(false);
     }
     #open(limit) {
       this.#fresh();
-      return host.open(this.#table, this.#index, this.#where, this.#desc, limit);
+      const { table, index } = this.#source;
+      return host.open(table, index, this.#where, this.#scan.desc, limit);
     }
     #least(n) {
-      return this.#limit < 0 || n < this.#limit ? n : this.#limit;
+      return this.#scan.limit < 0 || n < this.#scan.limit ? n : this.#scan.limit;
     }
     get length() {
       throw new TypeError("a range has no length; call .count() or .all()");
@@ -159,38 +163,36 @@
     }
     desc(extra) {
       if (extra !== true) noExtra(extra, "desc", "no arguments; it reverses the order of the index");
-      return new Range(
-        this.#table, this.#index, this.#where, !this.#desc, this.#limit, this.#values, this.#test,
-      );
+      return this.#with({ desc: !this.#scan.desc });
     }
     take(n, extra) {
       noExtra(extra, "take", "one argument");
       const least = this.#least(wholeNumber(n, "take(n)"));
-      return new Range(this.#table, this.#index, this.#where, this.#desc, least, this.#values, this.#test);
+      return this.#with({ limit: least });
     }
     filter(predicate, extra) {
       noExtra(extra, "filter", "one argument");
       if (typeof predicate !== "function" || unfit(predicate) !== "") {
         throw new TypeError("filter() takes a synchronous function of a row");
       }
-      if (this.#limit >= 0) throw new TypeError("call filter() before take(), which limits the matching rows");
-      const before = this.#test;
+      if (this.#scan.limit >= 0) throw new TypeError("call filter() before take(), which limits the matching rows");
+      const before = this.#scan.test;
       const test = (row) => (before === undefined || before(row)) && predicate(row);
-      return new Range(this.#table, this.#index, this.#where, this.#desc, -1, this.#values, test);
+      return this.#with({ test });
     }
     first(extra) {
       noExtra(extra, "first", FILTER);
-      if (this.#test !== undefined) return this.take(1).all()[0] ?? null;
+      if (this.#scan.test !== undefined) return this.take(1).all()[0] ?? null;
       this.#fresh();
-      const row = host.first(this.#table, this.#index, this.#where, this.#desc, this.#limit);
-      return row === "" ? null : fromText(row);
+      const { table, index } = this.#source;
+      return fromRow(host.first(table, index, this.#where, this.#scan.desc, this.#scan.limit));
     }
     all(extra) {
       noExtra(extra, "all", FILTER);
-      if (this.#test !== undefined) return [...this];
+      if (this.#scan.test !== undefined) return [...this];
       // The same as iterating, without the cost of a generator.
       const all = [];
-      const cursor = this.#open(this.#limit);
+      const cursor = this.#open(this.#scan.limit);
       try {
         for (let text; (text = host.next(cursor, CHUNK)) !== "[]"; ) {
           const rows = parse(text);
@@ -203,18 +205,20 @@
     }
     count(extra) {
       noExtra(extra, "count", FILTER);
-      if (this.#test !== undefined) return this.sum(() => 1);
+      if (this.#scan.test !== undefined) return this.sum(() => 1);
       this.#fresh();
-      return host.count(this.#table, this.#index, this.#where, this.#limit);
+      const { table, index } = this.#source;
+      return host.count(table, index, this.#where, this.#scan.limit);
     }
     sum(what, extra) {
       if (extra !== 0) noExtra(extra, "sum", "one argument");
       if (typeof what === "string") {
         this.#fresh();
         // For a filtered range, the node only validates the field.
-        const limit = this.#test === undefined ? this.#limit : 0;
-        const total = host.sum(this.#table, this.#index, this.#where, this.#desc, limit, what);
-        return this.#test === undefined ? total : this.sum((row) => row[what] ?? 0);
+        const limit = this.#scan.test === undefined ? this.#scan.limit : 0;
+        const { table, index } = this.#source;
+        const total = host.sum(table, index, this.#where, this.#scan.desc, limit, what);
+        return this.#scan.test === undefined ? total : this.sum((row) => row[what] ?? 0);
       }
       if (typeof what !== "function") throw new TypeError("sum() takes a field name or a function");
       let total = 0;
@@ -231,20 +235,24 @@
       const end = cursorText(options.endCursor, "endCursor");
       const size = this.#least(wholeNumber(options.size ?? 50, "page({ size })"));
       this.#fresh();
-      if (end === "") return this.#test === undefined ? this.#page(cursor, size) : this.#filteredPage(cursor, size);
-      const rows = fromText(host.between(this.#table, this.#index, this.#where, this.#desc, cursor, end));
-      return deepFreeze({ rows: this.#test === undefined ? rows : rows.filter(this.#test), cursor: end });
+      const { desc, test } = this.#scan;
+      if (end === "") return test === undefined ? this.#page(cursor, size) : this.#filteredPage(cursor, size);
+      const { table, index } = this.#source;
+      const rows = fromText(host.between(table, index, this.#where, desc, cursor, end));
+      return deepFreeze({ rows: test === undefined ? rows : rows.filter(test), cursor: end });
     }
     #page(cursor, size) {
-      return fromText(host.page(this.#table, this.#index, this.#where, this.#desc, cursor, size));
+      const { table, index } = this.#source;
+      return fromText(host.page(table, index, this.#where, this.#scan.desc, cursor, size));
     }
     #filteredPage(cursor, size) {
+      const { test } = this.#scan;
       const rows = [];
       while (size > 0 && cursor !== null) {
         const chunk = this.#page(cursor, size - rows.length > CHUNK ? size - rows.length : CHUNK);
         let read = 0;
         for (; read < chunk.rows.length && rows.length < size; read++) {
-          if (this.#test(chunk.rows[read])) rows.push(chunk.rows[read]);
+          if (test(chunk.rows[read])) rows.push(chunk.rows[read]);
         }
         // A page that fills within a chunk needs the cursor of its last row.
         cursor = (read < chunk.rows.length ? this.#page(cursor, read) : chunk).cursor;
@@ -254,10 +262,10 @@
     }
     // Yields the rows that exist when the loop starts, whatever the loop writes.
     *[Symbol.iterator]() {
-      const test = this.#test;
-      const cursor = this.#open(test === undefined ? this.#limit : -1);
+      const test = this.#scan.test;
+      const cursor = this.#open(test === undefined ? this.#scan.limit : -1);
       try {
-        for (let size = 8, left = this.#limit; left !== 0; size = Math.min(size * 8, CHUNK)) {
+        for (let size = 8, left = this.#scan.limit; left !== 0; size = Math.min(size * 8, CHUNK)) {
           const rows = parse(host.next(cursor, size));
           if (rows.length === 0) return;
           for (let i = 0; i < rows.length && left !== 0; i++) {
@@ -390,11 +398,12 @@
   function rangeMethod(name, index, overValues) {
     const label = index === "" ? name : `${name}.${index}`;
     const method = `${label}.range`;
+    const source = { table: name, index, values: overValues };
     return (where, extra, items) => {
       if (extra !== undefined && !isCallback(where, extra, items)) {
         noExtra(extra, method, "one argument; use .desc() and .take(n) for order and limit");
       }
-      return new Range(name, index, whereText(where, label, method), false, -1, overValues);
+      return new Range(source, whereText(where, label, method), ASCENDING);
     };
   }
 
@@ -420,10 +429,7 @@
 
   function readers(name, indexes) {
     const api = {
-      get: unary(`${name}.get`, (id, method) => {
-        const text = host.get(name, idText(id, method));
-        return text === "" ? null : fromText(text);
-      }),
+      get: unary(`${name}.get`, (id, method) => fromRow(host.get(name, idText(id, method)))),
       range: rangeMethod(name, "", false),
       all: nullary(`${name}.all`, FILTER, () => api.range().all()),
       count: nullary(`${name}.count`, FILTER, () => api.range().count()),
@@ -438,6 +444,9 @@
       insert: unary(`${name}.insert`, (row, method) => host.insert(name, rowText(row, method))),
       patch(id, changes, extra) {
         noExtra(extra, "patch", "two arguments");
+        // Plain data has no undefined fields, so it removes none.
+        const plain = typeof changes === "object" ? encode.plain(changes) : undefined;
+        if (plain?.[0] === "{") return void host.patch(name, idText(id, patch), plain, "[]");
         const text = rowText(changes, patch);
         const keys = keysOf(changes);
         const removed = [];

@@ -21,6 +21,10 @@ impl Waiting {
         self.by_deadline.insert((deadline_ms, ticket, job));
     }
 
+    pub(super) fn first(&self, job: JobId) -> Option<Ticket> {
+        Some(self.by_job.get(&job)?.first()?.0)
+    }
+
     /// Callers beyond the first of each work.
     pub(super) fn joined(&self) -> usize {
         self.by_deadline.len().saturating_sub(self.by_job.len())

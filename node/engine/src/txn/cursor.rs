@@ -118,8 +118,19 @@ impl Transaction {
 
     /// The first row of a range as JSON; empty if there is none.
     pub fn first(&mut self, wanted: &Wanted) -> Result<String> {
-        let mut cursor = self.cursor(wanted)?;
-        Ok(self.advance(&mut cursor, 1)?.pop().unwrap_or_default())
+        let cursor = self.cursor(wanted)?;
+        let mut found = None;
+        self.walk(
+            &cursor,
+            wanted.limit.unwrap_or(1).min(1),
+            &mut |key, value| {
+                found = Some((key.to_vec(), value.to_vec()));
+                true
+            },
+        )?;
+        found.map_or(Ok(String::new()), |(key, value)| {
+            self.row_at(&cursor, &key, &value)
+        })
     }
 
     fn cursor(&mut self, wanted: &Wanted) -> Result<Cursor> {
@@ -259,7 +270,7 @@ impl Transaction {
         let written = moments.range(moment, patch, space, (from, to), direction);
         let (cost, limits, deadline) = (&mut self.cost, &self.limits, &self.deadline);
         let (mut left, mut over, mut present) = (most, Ok(()), false);
-        let mut read = range.clone();
+        let mut end = None;
         let mut visit = |key: &[u8], value: &[u8]| {
             if space == Space::Data && !key.ends_with(ROW_TAIL) {
                 over = Self::charge_step(cost, limits, deadline, key.len() + value.len());
@@ -270,17 +281,21 @@ impl Transaction {
             left -= 1;
             let going = over.is_ok() && take(key, value) && left > 0;
             if !going {
-                let end = Bound::Included(key.to_vec());
-                match direction {
-                    Direction::Forward => read.to = end,
-                    Direction::Backward => read.from = end,
-                }
+                end = Some(key.to_vec());
             }
             going
         };
         let view = &*self.view;
         scan_merged(view, written, space, from, to, direction, &mut visit)?;
-        let window = reads::window_of(space, &read);
+        let window = match (end.as_deref(), direction) {
+            (None, _) => reads::window_between(space, from, to),
+            (Some(end), Direction::Forward) => {
+                reads::window_between(space, from, Bound::Included(end))
+            }
+            (Some(end), Direction::Backward) => {
+                reads::window_between(space, Bound::Included(end), to)
+            }
+        };
         self.reads.window(window.clone());
         over?;
         Ok(Some((window, present)))

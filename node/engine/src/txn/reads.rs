@@ -2,6 +2,8 @@
 //! watches and the lane check against later writes. Holds keys only, never values, so that
 //! checking rereads nothing.
 
+use std::ops::Bound;
+
 use bytes::Bytes;
 
 use crate::data::{
@@ -128,6 +130,10 @@ impl ReadSetBuilder {
         self.records.push((space, Bytes::copy_from_slice(key)));
     }
 
+    pub(crate) fn record_static(&mut self, space: Space, key: &'static [u8]) {
+        self.records.push((space, Bytes::from_static(key)));
+    }
+
     /// A half-open range of keys was walked.
     pub fn window(&mut self, window: Window) {
         // The next chunk of the range that was walked last.
@@ -188,16 +194,20 @@ impl ReadSetBuilder {
 
 /// A range of keys as a half-open window.
 pub(crate) fn window_of(space: Space, range: &KeyRange) -> Window {
-    use std::ops::Bound;
+    let [from, to] = [&range.from, &range.to].map(|bound| bound.as_ref().map(Vec::as_slice));
+    window_between(space, from, to)
+}
+
+pub(crate) fn window_between(space: Space, from: Bound<&[u8]>, to: Bound<&[u8]>) -> Window {
     let after = |key: &[u8]| Bytes::from([key, b"\0"].concat());
     Window {
         space,
-        from: match &range.from {
+        from: match from {
             Bound::Included(key) => Bytes::copy_from_slice(key),
             Bound::Excluded(key) => after(key),
             Bound::Unbounded => Bytes::new(),
         },
-        to: match &range.to {
+        to: match to {
             Bound::Included(key) => Some(after(key)),
             Bound::Excluded(key) => Some(Bytes::copy_from_slice(key)),
             Bound::Unbounded => None,

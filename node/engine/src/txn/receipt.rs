@@ -101,7 +101,7 @@ impl Scope {
             !self.partition.contains('\0') && !self.subject.contains('\0'),
             "scopes hold no NUL"
         );
-        Bytes::from(format!("{}\0{}\0{key}", self.partition, self.subject))
+        Bytes::from([&self.partition, "\0", &self.subject, "\0", key.as_str()].concat())
     }
 }
 
@@ -119,8 +119,10 @@ impl Fingerprint {
         let mut hash = Sha256::new();
         hash.update((mutation.len() as u64).to_be_bytes());
         hash.update(mutation);
-        let mut text = String::with_capacity(args.len());
-        canonical(&plain::arguments(args)?, &mut text);
+        let mut value = plain::arguments(args)?;
+        value.sort_all_objects();
+        let mut text = Vec::with_capacity(args.len());
+        serde_json::to_writer(&mut text, &value)?;
         hash.update(text);
         let digest = hash.finalize();
         let mut short = [0; 16];
@@ -141,37 +143,6 @@ impl FromStr for Fingerprint {
         let mut short = [0; 16];
         hex::decode_to_slice(text, &mut short)?;
         Ok(Self(short))
-    }
-}
-
-/// JSON with the fields of objects in order and no white space.
-fn canonical(value: &serde_json::Value, out: &mut String) {
-    match value {
-        serde_json::Value::Array(items) => {
-            out.push('[');
-            for (i, item) in items.iter().enumerate() {
-                if i > 0 {
-                    out.push(',');
-                }
-                canonical(item, out);
-            }
-            out.push(']');
-        }
-        serde_json::Value::Object(fields) => {
-            let mut names: Vec<&String> = fields.keys().collect();
-            names.sort();
-            out.push('{');
-            for (i, name) in names.into_iter().enumerate() {
-                if i > 0 {
-                    out.push(',');
-                }
-                out.push_str(&serde_json::Value::String(name.clone()).to_string());
-                out.push(':');
-                canonical(&fields[name], out);
-            }
-            out.push('}');
-        }
-        plain => out.push_str(&plain.to_string()),
     }
 }
 
@@ -240,7 +211,8 @@ impl Receipt {
             created_ms: self.created_ms,
             until_ms: self.until_ms,
         };
-        let mut out = self.revision.0.to_be_bytes().to_vec();
+        let mut out = Vec::with_capacity(64 + self.mutation.len());
+        out.extend_from_slice(&self.revision.0.to_be_bytes());
         out.push(FORMAT);
         postcard::to_extend(&stored, out).expect("postcard into a vector")
     }

@@ -103,7 +103,7 @@ impl Transaction {
         writable: bool,
     ) -> Self {
         let mut reads = ReadSetBuilder::default();
-        reads.record(Space::Meta, meta::ACTIVE);
+        reads.record_static(Space::Meta, meta::ACTIVE);
         Self {
             view,
             deployment,

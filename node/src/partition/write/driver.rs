@@ -2,22 +2,20 @@
 //! lock, so nothing here waits or needs the async runtime.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     sync::{Arc, Weak},
     time::Duration,
 };
 
-use bytes::Bytes;
 use flower_api::wire::Problem;
 use flower_engine::{
-    Deadline, EntryKind, Overlay, Patch, View, ViewError,
+    Deadline, EntryKind, LogScope, Overlay, Patch, View, ViewError,
     key::meta,
     sequencer::{Drawn, Effect, Event, JobId, Lane, Now, Prepared, Refusal, Reply, Ticket, Work},
 };
 use parking_lot::Mutex;
 use rand::RngCore;
 use tokio::sync::{mpsc, oneshot, watch};
-use tracing::Span;
 
 use super::{Deferred, Writer, WriterParts, prepare, proposer::ToPropose, tracker::Tracker};
 use crate::{
@@ -30,21 +28,13 @@ use crate::{
 /// How long a command may wait for a worker; longer than any call may run.
 const WORKER_LIMIT: Duration = Duration::from_secs(60);
 
-/// A caller, and the receipt's record key of the mutation that it is the first to call.
+/// A caller that waits for its command.
 struct Waiting {
     answer: oneshot::Sender<Result<Reply, Refusal>>,
     deadline: Mono,
-    first_of: Option<Bytes>,
-    /// Of what its work takes up.
+    scope: LogScope,
+    /// The memory permit of its command.
     _share: Share,
-}
-
-/// The receipt's record key of a mutation.
-fn record_key(work: &Work) -> Option<Bytes> {
-    match work {
-        Work::Mutate(call) => Some(call.scope.record_key(&call.key)),
-        _ => None,
-    }
 }
 
 /// The sequencer and its callers.
@@ -54,8 +44,6 @@ pub(super) struct Driver {
     parts: WriterParts,
     writer: Writer,
     waiting: BTreeMap<Ticket, Waiting>,
-    /// Spans of the callers whose mutations are under way, by the receipt's record key.
-    spans: HashMap<Bytes, Span>,
     last_ticket: u64,
     /// The leadership that the lane was last told of.
     led: Option<Leadership>,
@@ -81,7 +69,6 @@ impl Driver {
             parts,
             writer,
             waiting: BTreeMap::new(),
-            spans: HashMap::new(),
             last_ticket: 0,
             led: None,
             epoch: 0,
@@ -141,14 +128,10 @@ impl Driver {
     ) -> Result<(), Fatal> {
         self.last_ticket += 1;
         let ticket = Ticket(self.last_ticket);
-        let first_of = record_key(&work).filter(|key| !self.spans.contains_key(key));
-        if let Some(key) = &first_of {
-            self.spans.insert(key.clone(), Span::current());
-        }
         let waiting = Waiting {
             answer,
             deadline,
-            first_of,
+            scope: LogScope::current(),
             _share: share,
         };
         self.waiting.insert(ticket, waiting);
@@ -221,7 +204,7 @@ impl Driver {
     }
 
     fn answer(&mut self, ticket: Ticket, answer: Result<Reply, Refusal>) {
-        if let Some(waiting) = self.done(ticket) {
+        if let Some(waiting) = self.waiting.remove(&ticket) {
             // A caller that went away needs no answer.
             let _ = waiting.answer.send(answer);
         }
@@ -229,7 +212,7 @@ impl Driver {
 
     /// Answers a caller with what was judged, if this node still leads. The lane does not wait.
     fn confirm(&mut self, ticket: Ticket, term: u64, judged: Result<Reply, Box<Problem>>) {
-        let Some(waiting) = self.done(ticket) else {
+        let Some(waiting) = self.waiting.remove(&ticket) else {
             return;
         };
         let consensus = self.parts.consensus.clone();
@@ -245,21 +228,13 @@ impl Driver {
             .send(Deferred::Confirm(Box::pin(confirmation)));
     }
 
-    /// A caller that the lane is done with.
-    fn done(&mut self, ticket: Ticket) -> Option<Waiting> {
-        let waiting = self.waiting.remove(&ticket)?;
-        if let Some(key) = &waiting.first_of {
-            self.spans.remove(key);
-        }
-        Some(waiting)
-    }
-
     /// Queues a command for a worker. The view must be taken now: a later one could contain
     /// writes newer than the overlay. Overlaying a patch that it already contains is harmless.
     fn prepare(&self, job: JobId, work: Arc<Work>, drawn: Drawn, overlay: Vec<Arc<Patch>>) {
         let newest: Arc<dyn View> = self.parts.consensus.view();
         let (workers, writer) = (&self.parts.workers, self.writer.clone());
-        let span = record_key(&work).and_then(|key| self.spans.get(&key).cloned());
+        let caller = self.lane.first_caller(job);
+        let caller = caller.and_then(|ticket| self.waiting.get(&ticket));
         let request = Request {
             wall: match work.inner() {
                 Work::Mutate(_) | Work::Fire(_) => workers.call_limit(),
@@ -268,7 +243,7 @@ impl Driver {
             purpose: Purpose::Mutation,
             bundle: None,
             deadline: self.parts.env.clock.mono() + WORKER_LIMIT,
-            span: span.unwrap_or_else(Span::none),
+            scope: caller.map(|c| c.scope.clone()).unwrap_or_default(),
         };
         let (metrics, retention_ms) = (self.parts.metrics.clone(), self.parts.retention_ms);
         let run = move |isolates: &mut Isolates, deadline: &Deadline| {

@@ -1,23 +1,23 @@
 //! Forwards small mutations to the leader over the peer port, at a fraction of the cost of a second
 //! HTTP request. The follower has already authenticated and parsed the call.
 
-use std::{sync::Arc, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{access::Caller, wire::Problem};
 use flower_engine::{
+    LogScope,
     receipt::{Ended, Fingerprint, Receipt, Scope},
     sequencer::{Mutation, Reply},
 };
 use serde::{Deserialize, Serialize};
-use tracing::Instrument;
 
 use super::route::{Origin, Routed, Router};
 use crate::{
     consensus::{Consensus, LeaderInfo, Relay, RelayHandler, Relayed},
     env::Env,
     metrics::{CallKind, CallOutcome, Metrics},
-    net::share::Share,
+    net::{scoped::scoped, share::Share},
 };
 
 /// Larger arguments go over HTTP, where the leader budgets their memory.
@@ -182,11 +182,12 @@ impl Leader {
             forwarded: true,
             deadline: begun + request.time_left,
         };
-        let path = format!("/v1/p/{}/m/{}", request.partition, request.name);
-        let span = tracing::error_span!("call", request_id = request.id, path);
+        let path = ["/v1/p/", request.partition, "/m/", request.name].concat();
+        let id = origin.request_id.clone();
+        let scope = LogScope::new(move || tracing::error_span!("call", request_id = id, path));
         let share = Share::default();
-        let routed = self.router.mutate(call, &share, &origin).instrument(span);
-        let (response, outcome) = response(routed.await)?;
+        let routed = pin!(self.router.mutate(call, &share, &origin));
+        let (response, outcome) = response(scoped(scope, routed).await)?;
         let seconds = (self.env.clock.mono() - begun).as_secs_f64();
         self.metrics.call(CallKind::Mutation, outcome, seconds);
         encode(&response)

@@ -73,6 +73,9 @@ pub(super) fn scan(
         };
         written.push(turn, patch.range(space, from, to));
     }
+    if written.left.is_empty() {
+        return base.scan(space, from, to, direction, visit);
+    }
     scan_merged(base, written, space, from, to, direction, visit)
 }
 

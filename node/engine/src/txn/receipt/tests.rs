@@ -168,3 +168,15 @@ fn a_quoted_uuid_expires_and_is_stored_with_its_quotes() {
     assert_eq!(judged(&view, &quoted, "{}", now), "replay");
     assert_eq!(judged(&view, &bare, "{}", now), "new");
 }
+
+#[test]
+fn fingerprints_match_those_in_stored_receipts() {
+    let print = Fingerprint::of(
+        "add",
+        r#"{ "b": 1, "a": [{ "y": 2.50, "x": "\u00e9\n" }] }"#,
+    );
+    assert_eq!(
+        print.unwrap().to_string(),
+        "38f27c514b2d82d0f86d39631fbf2480"
+    );
+}

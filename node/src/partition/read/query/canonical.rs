@@ -18,6 +18,11 @@ pub fn canonical(text: &str) -> Result<String, String> {
     }
 }
 
+/// Whether valid JSON is known to be in that form already, as most arguments are.
+pub(crate) fn is_canonical(json: &str) -> bool {
+    json.len() <= 2 * DEPTH && !json.bytes().any(|byte| byte <= b' ' || byte == b'\\')
+}
+
 const WHITE: [char; 4] = [' ', '\t', '\n', '\r'];
 
 fn value(rest: &mut &str, out: &mut String, depth: usize) -> Result<(), String> {
@@ -191,6 +196,9 @@ mod tests {
             let pretty = serde_json::to_string_pretty(&value).unwrap();
             prop_assert_eq!(&canonical(&pretty).unwrap(), &form);
             prop_assert_eq!(&canonical(&form).unwrap(), &form);
+            for text in [value.to_string(), pretty] {
+                prop_assert!(!is_canonical(&text) || text == form);
+            }
         }
 
         #[test]

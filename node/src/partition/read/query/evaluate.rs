@@ -2,10 +2,14 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use flower_api::wire::{Problem, code};
-use flower_engine::{CallError, Deadline, ReadSet, ReadSetBuilder, Space, key::meta};
+use flower_api::{
+    Revision,
+    wire::{Problem, code},
+};
+use flower_engine::{
+    CallError, Deadline, LogScope, ReadSet, ReadSetBuilder, Space, Stamp, key::meta,
+};
 use flower_store::StateView;
-use tracing::Span;
 
 use super::{Key, Outcome, Queries, landed};
 use crate::{
@@ -61,7 +65,7 @@ impl Queries {
             purpose: Purpose::Query,
             bundle: Some(&query.deployment),
             deadline,
-            span: Span::current(),
+            scope: LogScope::current(),
         };
         let (queries, finished) = (self.clone(), query.clone());
         let done = move |result| {
@@ -78,6 +82,17 @@ impl Queries {
         let submit = |()| workers.submit(request, self.job(query.clone())?, done);
         if let Err(problem) = workers.admit(Purpose::Query).and_then(submit) {
             self.board().land(&query.key, flight, Err(problem));
+        }
+    }
+
+    fn stamp(&self, revision: Revision) -> Stamp {
+        let (env, mut last) = (&self.0.env, self.0.stamp.lock());
+        match *last {
+            Some(stamp) if stamp.revision == revision => Stamp {
+                now_ms: env.clock.wall_ms(),
+                ..stamp
+            },
+            _ => *last.insert(read_stamp(env, "query", revision)),
         }
     }
 
@@ -101,7 +116,7 @@ impl Queries {
                 name,
                 args: &query.key.args,
                 view: partition.view(query.view.clone()),
-                stamp: read_stamp(env, "query", query.view.revision()),
+                stamp: queries.stamp(query.view.revision()),
             };
             let (result, reads) =
                 match isolates.evaluate_as(query.key.caller.clone(), call, deadline) {

@@ -16,8 +16,9 @@ use std::{
 };
 
 use flower_api::wire::{Problem, code};
-use flower_engine::{deploy::ActiveCache, partition::Partition};
+use flower_engine::{Stamp, deploy::ActiveCache, partition::Partition};
 use flower_store::StateView;
+use futures::FutureExt;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Semaphore;
 
@@ -39,6 +40,7 @@ pub use super::shared::board::{Answered, Board, Landed};
 pub use super::shared::cache::CacheStats;
 pub use super::shared::key::{Etag, Key, Outcome, is_named};
 pub use canonical::canonical;
+pub(crate) use canonical::is_canonical;
 use evaluate::Evaluation;
 use fairness::Fairness;
 use pace::Pace;
@@ -60,6 +62,8 @@ struct Inner {
     room: Arc<Semaphore>,
     pace: Mutex<Pace>,
     fairness: Fairness,
+    /// The last stamp, whose seed is reused until the revision changes.
+    stamp: Mutex<Option<Stamp>>,
     evaluations: AtomicU64,
 }
 
@@ -85,6 +89,7 @@ impl Queries {
             room: Arc::new(Semaphore::new(room)),
             pace: Mutex::new(Pace::default()),
             fairness: Fairness::default(),
+            stamp: Mutex::default(),
             evaluations: AtomicU64::new(0),
         }))
     }
@@ -182,7 +187,14 @@ impl Queries {
                     (landing, true)
                 }
             };
-            match self.0.env.until(deadline, land(landing)).await {
+            let landed = landing.map(|landed| landed.unwrap_or_else(|_| Err(shutting_down())));
+            // The workers limit how long the caller's own evaluation waits and runs.
+            let limit = Duration::from_millis(self.0.workers.limits().wall_ms);
+            let landed = match own && deadline - self.0.env.clock.mono() > limit {
+                true => Some(landed.await),
+                false => self.0.env.until(deadline, landed).await,
+            };
+            match landed {
                 Some(Ok(landed)) if own || landed.serves(at) => {
                     return Ok(landed.answered);
                 }
@@ -400,14 +412,11 @@ async fn land(mut landing: super::shared::board::Landing) -> Result<Landed, Box<
     let landed = landing.wait_for(Option::is_some).await;
     match landed.as_deref() {
         Ok(Some(landed)) => landed.clone(),
-        _ => Err(Box::new(
-            Problem::new(
-                503,
-                code::NOT_READY,
-                "Not ready",
-                "this node is shutting down",
-            )
-            .retryable(),
-        )),
+        _ => Err(shutting_down()),
     }
+}
+
+fn shutting_down() -> Box<Problem> {
+    let detail = "this node is shutting down";
+    Box::new(Problem::new(503, code::NOT_READY, "Not ready", detail).retryable())
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use flower_api::{Revision, wire::Problem};
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
 use super::{
     cache::{Cache, Found},
@@ -21,6 +21,9 @@ const VOLATILE: usize = 10_000;
 
 /// Tells of an evaluation's end.
 pub(crate) type Landing = watch::Receiver<Option<Result<Landed, Box<Problem>>>>;
+
+/// One caller's result of a shared evaluation.
+pub(crate) type Arrival = oneshot::Receiver<Result<Landed, Box<Problem>>>;
 
 /// An outcome, and what it is of.
 #[derive(Debug, Clone)]
@@ -72,7 +75,15 @@ pub struct Board {
 struct Flight {
     number: u64,
     at: u64,
-    tell: Teller,
+    callers: Vec<oneshot::Sender<Result<Landed, Box<Problem>>>>,
+}
+
+impl Flight {
+    fn join(&mut self) -> Arrival {
+        let (send, arrival) = oneshot::channel();
+        self.callers.push(send);
+        arrival
+    }
 }
 
 /// What a call does next.
@@ -84,9 +95,9 @@ pub(crate) enum Next {
     /// Evaluate for this call alone.
     Alone,
     /// Wait for an evaluation under way.
-    Join(Landing),
+    Join(Arrival),
     /// Evaluate for all who come meanwhile, under this number, and wait for it.
-    Fly(u64, Landing),
+    Fly(u64, Arrival),
 }
 
 impl Board {
@@ -140,37 +151,45 @@ impl Board {
             Found::Newer => return Next::Renew,
             Found::Valid(..) | Found::Nothing => {}
         }
-        if let Some(flight) = self.flights.get(key) {
-            return Next::Join(flight.tell.subscribe());
+        let (flight, new) = self.flight(key, at);
+        let (number, arrival) = (flight.number, flight.join());
+        if !new {
+            return Next::Join(arrival);
         }
         self.cache.count(false);
-        match self.take_off(key, at) {
-            Some(number) => Next::Fly(number, self.flights[key].tell.subscribe()),
-            None => Next::Alone,
-        }
+        Next::Fly(number, arrival)
     }
 
-    /// Calls that come from now on share an evaluation at `at`, unless one is under way.
+    /// Starts a shared evaluation at `at` and returns its number, unless one is in progress.
     pub(crate) fn take_off(&mut self, key: &Key, at: u64) -> Option<u64> {
-        if self.flights.contains_key(key) {
-            return None;
-        }
-        self.last_flight += 1;
-        let flight = Flight {
-            number: self.last_flight,
-            at,
-            tell: watch::Sender::new(None),
-        };
-        self.flights.insert(key.clone(), flight);
-        Some(self.last_flight)
+        let (flight, new) = self.flight(key, at);
+        new.then_some(flight.number)
     }
 
-    /// A shared evaluation has ended.
+    /// The shared evaluation of `key`, and whether it is new.
+    fn flight(&mut self, key: &Key, at: u64) -> (&mut Flight, bool) {
+        self.last_flight += 1;
+        let number = self.last_flight;
+        let flight = self.flights.entry(key.clone()).or_insert(Flight {
+            number,
+            at,
+            callers: Vec::new(),
+        });
+        let new = flight.number == number;
+        (flight, new)
+    }
+
+    /// Ends a shared evaluation and wakes its callers.
     pub(crate) fn land(&mut self, key: &Key, number: u64, landed: Result<Landed, Box<Problem>>) {
-        let ended = self.flights.get(key).is_some_and(|f| f.number == number);
-        if ended && let Some(flight) = self.flights.remove(key) {
-            debug_assert!(landed.as_ref().map_or(true, |l| l.at == flight.at));
-            flight.tell.send_replace(Some(landed));
+        match self.flights.remove_entry(key) {
+            Some((_, flight)) if flight.number == number => {
+                debug_assert!(landed.as_ref().map_or(true, |l| l.at == flight.at));
+                let results = std::iter::repeat_n(landed, flight.callers.len());
+                for (caller, result) in flight.callers.into_iter().zip(results) {
+                    let _ = caller.send(result);
+                }
+            }
+            other => self.flights.extend(other),
         }
     }
 

@@ -8,13 +8,19 @@ use std::{
     sync::Arc,
 };
 
-use super::key::{Key, Outcome};
+use super::{
+    doorkeeper::Doorkeeper,
+    key::{Key, Outcome},
+};
 use crate::consensus::storage::recent::{Ring, Touched};
 
 /// Estimated bytes of an entry besides key, result and reads.
 const ENTRY_BYTES: u64 = 256;
 /// A result that takes a larger part of the cache than this is not kept, nor such reads.
 const LARGEST_PART: u64 = 4;
+
+/// Beyond this many entries, an unwatched result is cached only when its query is repeated.
+const OPEN_ENTRIES: usize = 4_096;
 
 /// Counts since the start.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -48,6 +54,7 @@ pub struct Cache {
     entries: HashMap<Key, Box<Entry>>,
     /// Who goes first.
     order: BTreeMap<Rank, Key>,
+    doorkeeper: Doorkeeper,
     ticks: u64,
     stats: CacheStats,
 }
@@ -97,6 +104,7 @@ impl Cache {
             limit,
             entries: HashMap::new(),
             order: BTreeMap::new(),
+            doorkeeper: Doorkeeper::default(),
             ticks: 0,
             stats: CacheStats::default(),
         }
@@ -173,10 +181,13 @@ impl Cache {
         kept: Kept,
     ) -> Vec<Key> {
         let watched = kept != Kept::Result;
-        if self.entries.get(key).is_some_and(|entry| entry.at > at) {
-            return Vec::new();
+        let selective = !watched && self.entries.len() >= OPEN_ENTRIES;
+        match self.entries.get(key) {
+            Some(entry) if entry.at > at => return Vec::new(),
+            Some(_) => drop(self.remove(key)),
+            None if selective && !self.doorkeeper.admits(key) => return Vec::new(),
+            None => {}
         }
-        self.remove(key);
         let Some(reads) = &outcome.reads else {
             return vec![key.clone()];
         };

@@ -8,7 +8,7 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{ReadSet, partition::Partition};
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 
 /// A query with its arguments, which are in canonical form.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -69,23 +69,29 @@ pub struct Etag([u8; 16]);
 
 impl Etag {
     fn of(key: &Key, kind: &[u8], body: &[u8]) -> Self {
-        let mut hash = Sha256::new();
+        let mut hash = Context::new(&SHA256);
         for part in [key.name.as_bytes(), key.args.as_bytes(), kind] {
-            hash.update((part.len() as u64).to_be_bytes());
+            hash.update(&(part.len() as u64).to_be_bytes());
             hash.update(part);
         }
         hash.update(body);
         let mut short = [0; 16];
-        short.copy_from_slice(&hash.finalize()[..16]);
+        short.copy_from_slice(&hash.finish().as_ref()[..16]);
         Self(short)
+    }
+
+    /// The value of the `ETag` header.
+    pub(crate) fn quoted(self) -> [u8; 34] {
+        let mut text = [b'"'; 34];
+        // The lengths match, so this cannot fail.
+        let _ = hex::encode_to_slice(self.0, &mut text[1..33]);
+        text
     }
 }
 
 impl fmt::Display for Etag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut text = [b'"'; 34];
-        hex::encode_to_slice(self.0, &mut text[1..33]).map_err(|_| fmt::Error)?;
-        f.write_str(str::from_utf8(&text).map_err(|_| fmt::Error)?)
+        f.write_str(str::from_utf8(&self.quoted()).map_err(|_| fmt::Error)?)
     }
 }
 

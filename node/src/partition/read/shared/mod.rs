@@ -2,7 +2,8 @@
 
 pub mod board;
 pub mod cache;
-pub mod evaluation;
+mod doorkeeper;
+pub(crate) mod evaluation;
 pub mod hub;
 pub mod index;
 pub mod key;

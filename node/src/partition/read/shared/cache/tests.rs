@@ -139,3 +139,18 @@ fn what_a_watched_query_read_outlives_its_result() {
     }
     assert_eq!(cache.stats().bytes, 0);
 }
+
+#[test]
+fn a_large_cache_admits_an_unwatched_query_on_its_second_miss() {
+    let (ring, live) = (Ring::new(1 << 20, 1), Arc::<str>::from("live"));
+    let mut cache = Cache::new(1 << 30);
+    let mut cached = |name: &str, watched| {
+        let query = key(name);
+        cache.put(&query, &live, 1, &outcome(&query, "1", b"a"), watched);
+        value(cache.find(&query, "live", 1, &ring)).is_some()
+    };
+    assert!((0..OPEN_ENTRIES).all(|n| cached(&n.to_string(), false)));
+    assert!(!cached("repeated", false));
+    assert!(cached("repeated", false));
+    assert!(cached("watched", true));
+}
