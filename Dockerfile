@@ -9,7 +9,7 @@ COPY . .
 # Only these two packages: building the whole workspace would enable the test hooks.
 RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=flower-target-${TARGETARCH},target=/src/target,sharing=locked \
-    cargo build --locked --release --bins -p flower-node -p flower-operator \
+    cargo build --locked --release --config .cargo/release.toml --bins -p flower-node -p flower-operator \
     && install -D --strip -t /out target/release/flower target/release/flower-operator
 
 FROM debian:bookworm-slim AS runtime

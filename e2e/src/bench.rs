@@ -108,7 +108,8 @@ async fn prepare(options: &Options) -> Result<Command> {
 async fn build(selection: &str) -> Result<()> {
     let mut cargo = tokio::process::Command::new("cargo");
     cargo
-        .args(["build", "--locked", "--release"])
+        .args(["build", "--locked"])
+        .args(crate::flavor::RELEASE)
         .args(selection.split(' '))
         // Features of the other workspace members would enable the test hooks.
         .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")

@@ -9,6 +9,9 @@ use crate::paths::{root, target};
 use crate::progress::heading;
 use crate::run::{run_in, show};
 
+/// Cargo arguments for release images and benchmarks.
+pub(crate) const RELEASE: [&str; 3] = ["--release", "--config", ".cargo/release.toml"];
+
 /// The released commit that clusters must be able to upgrade from.
 const PREVIOUS: &str = "ae76e98";
 
@@ -77,7 +80,7 @@ impl Flavor {
             Self::Release => {
                 // Features of the other workspace members would enable the test hooks.
                 cargo.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION");
-                cargo.arg("--release").args(shipped);
+                cargo.args(RELEASE).args(shipped);
                 target().join("release")
             }
             Self::Test => {
