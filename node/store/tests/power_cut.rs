@@ -13,7 +13,7 @@ use flower_store::{
     Received, Receiving, SimDisk, StateView, Totals, sim_disk::Fault,
 };
 
-const ENTRIES: u64 = 160;
+const ENTRIES: u64 = 480;
 /// Cuts on one disk.
 const LIVES: u64 = 5;
 /// A page cache that applies write to the disk for.
@@ -230,7 +230,12 @@ impl<'a> Life<'a> {
         self.doing = Doing::Apply;
         // A quorum's word is enough: the own log need not be flushed.
         let from = self.next_applied();
-        let upto = (from + self.chance.below(6)).min(self.good);
+        let mut upto = (from + self.chance.below(6)).min(self.good);
+        // Only a long run of entries fills the write buffer, whose commit touches the disk.
+        if self.chance.below(4) == 0 {
+            (0..24).try_for_each(|_| self.append())?;
+            upto = self.good;
+        }
         for index in from..upto {
             let record = committed(index);
             self.open.state.apply(record.position, &record.payload)?;
