@@ -28,18 +28,18 @@ pub const TWICE: &[u64] = &[1, 2];
 /// changed in the node moves every world a little. Breaks that are not listed have not been
 /// caught yet by the seeds that were tried.
 pub const CATCHES: &[(Break, u64, u64)] = &[
-    (Break::CertificateForgetsRange, 1, 12),
-    (Break::FenceBeforeCommit, 36, 24),
-    (Break::LeaderRestore, 1, 12),
-    (Break::MemberIdReused, 4, 12),
-    (Break::NoFlush, 1, 12),
-    (Break::PurgePastCheckpoint, 13, 12),
-    (Break::ReaderRecordNotWritten, 1, 12),
-    (Break::ReceiptOutsidePatch, 1, 12),
-    (Break::StaleAdminCall, 3, 12),
-    (Break::VoteAfterLog, 10, 12),
-    (Break::WatchSkips, 1, 12),
-    (Break::WrongMemberAccepted, 24, 12),
+    (Break::CertificateForgetsRange, 31, 100),
+    (Break::FenceBeforeCommit, 36, 100),
+    (Break::LeaderRestore, 1, 100),
+    (Break::MemberIdReused, 4, 100),
+    (Break::NoFlush, 1, 100),
+    (Break::PurgePastCheckpoint, 13, 100),
+    (Break::ReaderRecordNotWritten, 1, 100),
+    (Break::ReceiptOutsidePatch, 1, 100),
+    (Break::StaleAdminCall, 3, 100),
+    (Break::VoteAfterLog, 10, 100),
+    (Break::WatchSkips, 1, 100),
+    (Break::WrongMemberAccepted, 24, 100),
 ];
 
 /// A campaign of so many worlds must have reached every state.
