@@ -1,6 +1,6 @@
-//! The functions that a script may call: texts and numbers in, texts and numbers out. Each
-//! acts on the transaction of the call that runs. Only those that evaluate derived values call
-//! back into the script.
+//! Host functions, which act on the running call's transaction. They exchange strings and numbers,
+//! except that single rows may be returned as objects. Only those that evaluate derived values
+//! call back into JavaScript.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 

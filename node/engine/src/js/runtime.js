@@ -1,7 +1,6 @@
-// What a handler sees: the database, its ranges, and how a call is made. Evaluated once in
-// each context, after the prelude. `host` holds functions of the node that take and return
-// texts and numbers, and for derived values the function that runs them; `stamp` is the prelude's
-// clock and random numbers; `encode` comes from json.js, and `builtins` from builtin.js.
+// The database API and the entry points for calls. Evaluated once in each context, after the
+// prelude. `host` holds the functions of host.rs, `stamp` is the prelude's clock and random
+// numbers, `encode` comes from json.js, and `builtins` from builtin.js.
 (function (host, stamp, encode, builtins) {
   "use strict";
   const KIND = Symbol.for("flower.kind");

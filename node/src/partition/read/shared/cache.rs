@@ -1,7 +1,6 @@
-//! Results of queries with what they read: a result holds for every later state up to which
-//! nothing of that was written. Bounded in bytes; what nobody watches goes first, the longest
-//! unused before the others. Of a watched query, what it read outlives its result: a watch that
-//! does not know it has to look again after every write. Evaluates nothing.
+//! The query cache. A result stays valid until a key in its read set is written. The cache is bounded
+//! in bytes and evicts unwatched results first, least recently used first. A watched query keeps its
+//! read set after its result is evicted, so that it need not be evaluated after every write.
 
 use std::{
     collections::{BTreeMap, HashMap},
