@@ -135,7 +135,7 @@ fn mutated(reply: Reply, id: &str) -> Answer {
     set_unique(headers, names::REVISION, receipt.revision.0);
     let replayed = HeaderValue::from_static(if replayed { "true" } else { "false" });
     headers.insert(names::REPLAYED, replayed);
-    set_unique(headers, names::RECEIPT_EXPIRES, &rfc3339(receipt.until_ms));
+    set_unique(headers, names::RECEIPT_EXPIRES, rfc3339(receipt.until_ms));
     if let Some(deployment) = deployment {
         set_text(headers, names::DEPLOYMENT, &deployment);
     }
