@@ -1,4 +1,4 @@
-//! The leader is killed twice while 16 clients write; every acknowledged mutation is there exactly once.
+//! Kills the leader under 16 writers and checks that every acknowledged mutation is stored exactly once.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::flower::Flower;
 use crate::progress::{seconds, wait_for};
 use crate::workload::Workload;
 
-/// See the file's head.
+/// The `leader-killed` test.
 pub const TEST: Test = Test {
     name: "leader-killed",
     in_ci: true,
@@ -19,27 +19,29 @@ pub const TEST: Test = Test {
     run: |scene| Box::pin(run(scene)),
 };
 
-/// How many mutations there must be at least, and how many replays among them.
+/// Minimum numbers of mutations and replays.
 const MUTATIONS: usize = 2_000;
 const REPLAYS: usize = 50;
+/// Kills that must interrupt calls, and the number of attempts allowed.
+const KILLS: usize = 2;
+const ATTEMPTS: usize = 10;
 
 async fn run(scene: Scene) -> Result<String> {
     let flower = Flower::new(&scene, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
 
-    let work = Workload::start(&flower, 16, Duration::from_millis(5)).await?;
+    let work = Workload::start(&flower, 16, Duration::from_millis(1)).await?;
     work.flows(Duration::from_secs(30)).await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
     let mut in_flight = Vec::new();
-    for _ in 0..2 {
+    // A kill can land while every writer pauses. It proves nothing then, so it does not count.
+    while in_flight.iter().filter(|calls| **calls > 0).count() < KILLS {
+        ensure!(
+            in_flight.len() < ATTEMPTS,
+            "fewer than {KILLS} kills interrupted a call; calls in flight: {in_flight:?}"
+        );
         let (leader, before) = flower.wait_leader().await?;
-        // A kill between two batches would show nothing.
-        wait_for("calls are in flight", Duration::from_secs(10), || async {
-            ensure!(work.in_flight() > 0, "none is");
-            Ok(())
-        })
-        .await?;
         flower.kill(&leader).await?;
         in_flight.push(work.in_flight());
         wait_for(
@@ -63,10 +65,6 @@ async fn run(scene: Scene) -> Result<String> {
     })
     .await?;
     let history = work.finish().await?;
-    ensure!(
-        in_flight.iter().all(|calls| *calls > 0),
-        "calls in flight at the kills: {in_flight:?}"
-    );
     ensure!(
         history.replays >= REPLAYS,
         "only {} replays",
