@@ -1,19 +1,17 @@
-//! The lane: the sequencer of a partition as a pure state machine, events in and effects out.
-//! It orders works, draws revisions and stamps, fills batches while the last one is being
-//! flushed, and says who is answered what. It has no clock, reads no state and runs no code.
+//! The sequencer of a group: a pure state machine that takes events and returns effects. It orders
+//! commands, assigns revisions and timestamps, and batches the results. It has no clock, reads no
+//! state and runs no application code.
 //!
-//! 1. A call waits in a bounded queue; one under a key that is under way joins that work.
-//! 2. Works are admitted in order: each draws its revision and stamp, and is prepared over the
-//!    patches that are not applied yet, mutations side by side. They are certified in the same
-//!    order: one whose reads were written meanwhile is prepared again. One that fails leaves a
-//!    gap in the revisions.
+//! 1. A call waits in a bounded queue. A call whose key is in progress joins that command.
+//! 2. Commands are admitted in order, and each gets a revision and a timestamp. Mutations are
+//!    evaluated concurrently over the unapplied patches, then validated in order; one whose reads
+//!    were overwritten is evaluated again. A failed command leaves a gap in the revisions.
 //! 3. Validated commands fill a batch. It is proposed when it is full, or when no other batch is
 //!    being flushed and it has finished lingering. At most a few batches are unacknowledged.
-//! 4. Callers are answered when their batch is applied. What was judged on unapplied patches,
-//!    refusals included, waits for those; what wrote nothing is answered once the leadership is
-//!    confirmed.
-//! 5. When the leadership ends, what was not proposed has not happened; what was proposed is
-//!    as its batch says.
+//! 4. Callers get their responses when the batch is applied. A command without writes waits for
+//!    the patches that it read, and for proof that this node is still the leader.
+//! 5. When leadership ends, commands that were not proposed are rejected. The others share the
+//!    outcome of their batch.
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -38,14 +36,11 @@ mod queue;
 mod types;
 mod waiting;
 
-use batch::{Batch, Proposed, Verdict, mix, overloaded, timed_out};
+use batch::{Batch, Pressure, Proposed, Verdict, mix, overloaded, timed_out};
 use preparing::{Next, Preparations, Preparing, is_mutation};
 use queue::Queue;
 pub use types::*;
 use waiting::Waiting;
-
-/// Mutations in a batch beyond which the fixed cost of a log entry matters little.
-const LARGE_BATCH: usize = 32;
 
 /// Bounds of a lane.
 #[derive(Debug, Clone)]
@@ -127,8 +122,8 @@ impl Lane {
         }
     }
 
-    /// Keeps a batch of mutations open for up to `ms` while other calls are in progress, or three
-    /// times as long under a backlog. A lone call never waits.
+    /// Keeps a batch of mutations open for up to `ms` while other calls are in progress, or ten
+    /// times as long when the group is saturated. A lone call never waits.
     #[must_use]
     pub fn with_linger(mut self, ms: u64) -> Self {
         self.linger_ms = ms;
@@ -308,10 +303,11 @@ impl Lane {
             Prepared::Refuse(problem) => (None, Verdict::Judged(term, Err(problem))),
         };
         let Some(patch) = patch.filter(|p| !p.is_empty()) else {
-            // Judged on patches that are not applied yet: it is true when they are.
-            match self.last_batch() {
-                Some(batch) => batch.verdicts.push((job, verdict)),
-                None => self.answer(job, verdict, out),
+            // It read unapplied patches, so its response waits for the last of them.
+            match (self.filling.back_mut(), self.proposed.back_mut()) {
+                (Some(open), _) => open.verdicts.push((job, verdict.in_open_batch())),
+                (None, Some(last)) => last.batch.verdicts.push((job, verdict)),
+                (None, None) => self.answer(job, verdict, out),
             }
             return;
         };
@@ -327,6 +323,7 @@ impl Lane {
                 patches: Vec::new(),
                 layers: Layers::default(),
                 opened_ms: now.mono_ms,
+                extended_ms: now.mono_ms,
                 bytes: 0,
                 revision: drawn.revision,
                 stamp_ms: drawn.now_ms,
@@ -337,6 +334,7 @@ impl Lane {
             batch.bytes += patch.size() + unkept;
             batch.layers.push(patch.clone());
             batch.patches.push(patch);
+            batch.extended_ms = now.mono_ms;
             batch.revision = drawn.revision;
             batch.stamp_ms = drawn.now_ms;
             batch.verdicts.push((job, verdict));
@@ -417,8 +415,8 @@ impl Lane {
 
     fn refuse_batch(&mut self, batch: Batch, refusal: &Refusal, out: &mut Vec<Effect>) {
         for (job, verdict) in batch.verdicts {
-            // It has changed nothing, whatever became of the batch that it waited for.
-            let certain = matches!(verdict, Verdict::Judged(..));
+            // A command without writes had no effect, whatever happened to the batch.
+            let certain = !matches!(verdict, Verdict::Reply(_));
             let refusal = if certain {
                 &Refusal::NotLeading
             } else {
@@ -428,16 +426,17 @@ impl Lane {
         }
     }
 
-    fn last_batch(&mut self) -> Option<&mut Batch> {
-        let proposed = self.proposed.back_mut().map(|p| &mut p.batch);
-        self.filling.back_mut().or(proposed)
-    }
-
     fn answer(&mut self, job: JobId, verdict: Verdict, out: &mut Vec<Effect>) {
         self.forget_key(job);
         for (i, ticket) in self.waiting.take(job).into_iter().enumerate() {
             out.push(match verdict.clone_for(i) {
-                Verdict::Reply(reply) => Effect::Reply { ticket, reply },
+                Verdict::Reply(reply) | Verdict::Ordered(Ok(reply)) => {
+                    Effect::Reply { ticket, reply }
+                }
+                Verdict::Ordered(Err(problem)) => Effect::Refuse {
+                    ticket,
+                    refusal: Refusal::Problem(problem),
+                },
                 Verdict::Judged(term, judged) => Effect::Confirm {
                     ticket,
                     term,
@@ -484,18 +483,13 @@ impl Lane {
 
     /// The time until which the open batch waits for more mutations, if it does.
     fn lingers_until(&self, now: Now) -> Option<u64> {
-        let batch = self
-            .filling
-            .front()
-            .filter(|b| b.kind == EntryKind::Mutations)?;
-        let idle = self.queue.is_empty() && self.preparing.is_empty();
-        // With half of the calls in each, one batch replicates while the next is evaluated.
-        let large = batch.patches.len() >= self.queue.len().max(LARGE_BATCH);
-        let ready = self.proposed.is_empty() && (idle || large);
-        // Under a backlog, callers spend most of their time in the queue, which larger batches drain faster.
-        let factor = 1 + (self.queue.len() / LARGE_BATCH).min(2) as u64;
-        Some(batch.opened_ms + factor * self.linger_ms)
-            .filter(|until| !ready && now.mono_ms < *until)
+        let pressure = Pressure {
+            queued: self.queue.len(),
+            evaluating: !self.preparing.is_empty(),
+            replicating: !self.proposed.is_empty(),
+        };
+        let until = self.filling.front()?.open_until(pressure, self.linger_ms);
+        until.filter(|until| now.mono_ms < *until)
     }
 
     fn propose(&mut self, now: Now, out: &mut Vec<Effect>) {

@@ -772,8 +772,8 @@ fn a_batch_lingers_only_for_calls_in_progress_and_only_briefly() {
     );
 }
 
-#[test]
-fn a_batch_lingers_at_most_three_times_as_long_under_a_backlog() {
+/// A sequencer with 200 calls queued, and the job of the first.
+fn backlogged() -> (Bench, JobId) {
     let mut bench = Bench::new(LaneSettings::default());
     bench.lane = bench.lane.with_linger(10);
     bench.lead(1);
@@ -781,9 +781,90 @@ fn a_batch_lingers_at_most_three_times_as_long_under_a_backlog() {
     for ticket in 1..200 {
         bench.call(ticket, &format!("queued-{ticket}"), "{}");
     }
+    (bench, job)
+}
+
+#[test]
+fn a_backlog_keeps_a_batch_open_for_at_most_ten_linger_times() {
+    let (mut bench, mut job) = backlogged();
+    for now_ms in (0..=100).step_by(5) {
+        bench.now.mono_ms = now_ms;
+        let effects = bench.prepared(job, 10);
+        assert_eq!(proposed(&effects).len(), usize::from(now_ms == 100));
+        job = preparing(&effects).0;
+    }
+}
+
+#[test]
+fn a_slow_mutation_closes_the_batch_despite_a_backlog() {
+    let (mut bench, job) = backlogged();
+    let (job, ..) = preparing(&bench.prepared(job, 10));
+    bench.now.mono_ms = 8;
     bench.prepared(job, 10);
-    for (now_ms, batches) in [(29, 0), (30, 1)] {
+    for (now_ms, batches) in [(17, 0), (18, 1)] {
         bench.now.mono_ms = now_ms;
         assert_eq!(proposed(&bench.step(Event::Deadline)).len(), batches);
     }
+}
+
+/// A sequencer with one batch flushed but not applied, which is returned, and a second one open.
+fn replicating() -> (Bench, BatchId) {
+    let mut bench = Bench::new(LaneSettings::default());
+    bench.lane = bench.lane.with_linger(10);
+    bench.lead(1);
+    let (job, ..) = preparing(&bench.call(1, "a", "{}"));
+    let batch = proposed(&bench.prepared(job, 10))[0].0;
+    bench.step(Event::Flushed { batch });
+    let (job, ..) = preparing(&bench.call(2, "b", "{}"));
+    assert!(proposed(&bench.prepared(job, 10)).is_empty());
+    (bench, batch)
+}
+
+#[test]
+fn a_small_batch_waits_for_the_previous_one_but_not_indefinitely() {
+    let (mut bench, batch) = replicating();
+    assert_eq!(proposed(&bench.step(Event::Applied { batch })).len(), 1);
+
+    let (mut bench, _) = replicating();
+    for (now_ms, batches) in [(99, 0), (100, 1)] {
+        bench.now.mono_ms = now_ms;
+        assert_eq!(proposed(&bench.step(Event::Deadline)).len(), batches);
+    }
+}
+
+#[test]
+fn only_a_batch_proposed_after_a_rejection_confirms_the_leader() {
+    let reject = |bench: &mut Bench, ticket, key| {
+        let (job, ..) = preparing(&bench.call(ticket, key, "{}"));
+        let problem = Box::new(Problem::new(409, "no", "No", "no"));
+        assert!(bench.ended(job, Prepared::Refuse(problem), None).is_empty());
+    };
+    let (mut bench, batch) = replicating();
+    reject(&mut bench, 3, "before");
+    let batch = proposed(&bench.step(Event::Applied { batch }))[0].0;
+    reject(&mut bench, 4, "after");
+    let effects = bench.step(Event::Applied { batch });
+    assert!(matches!(
+        effects[..],
+        [
+            Effect::Reply { .. },
+            Effect::Refuse {
+                ticket: Ticket(3),
+                refusal: Refusal::Problem(_)
+            },
+            Effect::Confirm {
+                ticket: Ticket(4),
+                ..
+            }
+        ]
+    ));
+
+    let (mut bench, batch) = replicating();
+    reject(&mut bench, 3, "lost");
+    let batch = proposed(&bench.step(Event::Applied { batch }))[0].0;
+    let why = BatchFailure::Unknown;
+    assert_eq!(
+        answers(&bench.step(Event::Failed { batch, why })),
+        [(2, "Unknown".into()), (3, "NotLeading".into())]
+    );
 }

@@ -1,4 +1,4 @@
-//! Prepared works on their way to the log, and the words of the lane's own refusals.
+//! Batches of validated commands, the batching policy and the sequencer's own errors.
 
 use std::sync::Arc;
 
@@ -14,15 +14,31 @@ use crate::data::{
     view::{Layers, Patch, PatchBuilder},
 };
 
-/// How a caller will be answered once the batch is applied.
+/// Mutations in a batch beyond which the fixed cost of a log entry matters little.
+const LARGE_BATCH: usize = 32;
+/// The longest time that a batch stays open, as a multiple of the linger time.
+const MAX_LINGERS: u64 = 10;
+
+/// The response that a caller gets once the batch is applied.
 #[derive(Debug)]
 pub(super) enum Verdict {
     Reply(Reply),
-    /// Judged in this term by the state alone; nothing is written.
+    /// The result of a command without writes. A quorum must confirm the leader of this term.
     Judged(u64, Result<Reply, Box<Problem>>),
+    /// The same, in a batch that is proposed later. Its commit confirms the leader.
+    Ordered(Result<Reply, Box<Problem>>),
 }
 
-/// Prepared works, to become one entry.
+/// The work that is in progress around an open batch.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Pressure {
+    pub(super) queued: usize,
+    pub(super) evaluating: bool,
+    /// Whether an earlier batch is proposed but not applied.
+    pub(super) replicating: bool,
+}
+
+/// Validated commands that become one log entry.
 #[derive(Debug)]
 pub(super) struct Batch {
     pub(super) kind: EntryKind,
@@ -30,13 +46,15 @@ pub(super) struct Batch {
     /// The same writes, merged into a few patches that are quick to search.
     pub(super) layers: Layers,
     pub(super) opened_ms: u64,
+    /// When the last patch was added.
+    pub(super) extended_ms: u64,
     pub(super) bytes: u64,
     pub(super) revision: Revision,
     pub(super) stamp_ms: u64,
     pub(super) verdicts: Vec<(JobId, Verdict)>,
 }
 
-/// A batch on its way.
+/// A batch that is being replicated.
 #[derive(Debug)]
 pub(super) struct Proposed {
     pub(super) id: BatchId,
@@ -46,6 +64,27 @@ pub(super) struct Proposed {
 }
 
 impl Batch {
+    /// The time until which the batch waits for more mutations; `None` if it is ready.
+    pub(super) fn open_until(&self, pressure: Pressure, linger_ms: u64) -> Option<u64> {
+        let size = self.patches.len();
+        let idle = pressure.queued == 0 && !pressure.evaluating;
+        // With half of the calls in each, one batch replicates while the next is evaluated.
+        let large = size >= pressure.queued.max(LARGE_BATCH);
+        if self.kind != EntryKind::Mutations || (!pressure.replicating && (idle || large)) {
+            return None;
+        }
+        let longest = self.opened_ms + MAX_LINGERS * linger_ms;
+        Some(if pressure.replicating && !large {
+            // A commit this slow means a saturated CPU or disk, and small entries would add to it.
+            longest
+        } else if pressure.queued > size {
+            // Larger batches drain a backlog faster, but a slow mutation must not hold up the rest.
+            longest.min(self.extended_ms + linger_ms)
+        } else {
+            self.opened_ms + linger_ms
+        })
+    }
+
     /// The entry: the patches, then one that moves revision and stamp.
     pub(super) fn entry(&self) -> Entry {
         let mut mark = PatchBuilder::new();
@@ -68,11 +107,19 @@ impl Batch {
 }
 
 impl Verdict {
-    /// The verdict for the i-th caller: all but the first joined a work under way, and get
-    /// what a retry would get.
+    /// This verdict for a batch that has not been proposed yet.
+    pub(super) fn in_open_batch(self) -> Self {
+        match self {
+            Self::Judged(_, judged) => Self::Ordered(judged),
+            other => other,
+        }
+    }
+
+    /// The verdict for the i-th caller. All but the first joined the command, and get a replay.
     pub(super) fn clone_for(&self, i: usize) -> Self {
         match self {
             Self::Judged(term, judged) => Self::Judged(*term, judged.clone()),
+            Self::Ordered(judged) => Self::Ordered(judged.clone()),
             Self::Reply(reply) => {
                 let mut reply = reply.clone();
                 if let Reply::Mutated { replayed, .. } = &mut reply {

@@ -46,10 +46,6 @@ impl Queue {
         self.commands.len()
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.commands.is_empty()
-    }
-
     /// The number of queued commands of this command's partition, if it may queue no more.
     ///
     /// `_` has `limit` places. Named partitions share as many again, and each may hold no more
