@@ -48,7 +48,7 @@ pub struct Options {
     /// Duration of each run [default: 3, or 1 with --quick]
     #[arg(long, value_parser = value_parser!(u64).range(1..=3600))]
     seconds: Option<u64>,
-    /// Runs of each workload and system [default: 3, or 1 with --quick]
+    /// Runs of each workload and system [default: 3 to 9, depending on the benchmark; 1 with --quick]
     #[arg(long, value_parser = value_parser!(u32).range(1..=100))]
     rounds: Option<u32>,
     /// Environment variable for the Flower nodes; may be repeated
@@ -122,7 +122,12 @@ impl Options {
 
     /// The number of runs of each workload and system.
     pub fn rounds(&self) -> u32 {
-        self.rounds.unwrap_or(self.size(3, 1))
+        self.rounds_or(3)
+    }
+
+    /// Like [`Self::rounds`], for a benchmark whose noise calls for another default.
+    pub fn rounds_or(&self, default: u32) -> u32 {
+        self.rounds.unwrap_or(self.size(default, 1))
     }
 
     /// The `flower` binary.

@@ -23,8 +23,14 @@ use crate::workload::Operation;
 const SINGLE: &str = "Flower, single";
 const MANY: &str = "Flower, many";
 const IDLE: &str = "idle after loading";
+const BOUNDED: &str = "idle after loading, 128 MiB limit";
 const RESTARTED: &str = "idle after a restart";
 const LOADERS: usize = 32;
+/// Settings that keep the caches too small for the data, as in any database larger than memory.
+const SMALL_CACHES: &[(&str, &str)] = &[
+    ("FLOWER_PROFILE", "small"),
+    ("FLOWER_MEMORY_LIMIT_BYTES", "128Mi"),
+];
 
 /// Each workload's name and operation, and whether it uses the keys of all partitions or of one.
 const CASES: [(&str, Operation, bool); 4] = [
@@ -45,19 +51,10 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let tenants = options.size(10_000, 200);
     let mut databases = Vec::new();
     for (label, partitions) in [(SINGLE, 1), (MANY, tenants)] {
-        let mut setup = Setup::new(options, flower::KV)?;
-        setup.nodes = 1;
-        let mut database = Database {
-            label,
-            group: setup.start().await?,
-            shards: (0..tenants)
-                .map(|index| Shard::new(&name(index % partitions)))
-                .collect(),
-        };
-        let start = Instant::now();
-        try_join_all((0..LOADERS).map(|first| database.create(first, partitions))).await?;
-        try_join_all((0..LOADERS).map(|first| database.fill(first))).await?;
-        samples.add(IDLE, label, database.idle(start, partitions).await?);
+        let load = |settings| Database::load(options, label, settings, tenants, partitions);
+        samples.add(BOUNDED, label, load(SMALL_CACHES).await?.1);
+        let (mut database, idle) = load(&[]).await?;
+        samples.add(IDLE, label, idle);
         let start = Instant::now();
         database.group.processes[0].restart()?;
         database.group.leader().await?;
@@ -69,7 +66,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
             operation,
             KEYS_PER_SHARD * if all { tenants as u32 } else { 1 },
         );
-        for _ in 0..options.rounds() {
+        for _ in 0..options.rounds_or(9) {
             for database in &databases {
                 samples.add(
                     case,
@@ -88,6 +85,30 @@ fn name(index: usize) -> String {
 }
 
 impl Database {
+    /// Starts a node and spreads `tenants` over `partitions`. Also returns its idle figures.
+    async fn load(
+        options: &Options,
+        label: &'static str,
+        settings: &'static [(&'static str, &'static str)],
+        tenants: usize,
+        partitions: usize,
+    ) -> Result<(Self, Values)> {
+        let mut setup = Setup::new(options, flower::KV)?;
+        (setup.nodes, setup.settings) = (1, settings);
+        let database = Self {
+            label,
+            group: setup.start().await?,
+            shards: (0..tenants)
+                .map(|index| Shard::new(&name(index % partitions)))
+                .collect(),
+        };
+        let start = Instant::now();
+        try_join_all((0..LOADERS).map(|first| database.create(first, partitions))).await?;
+        try_join_all((0..LOADERS).map(|first| database.fill(first))).await?;
+        let idle = database.idle(start, partitions).await?;
+        Ok((database, idle))
+    }
+
     async fn create(&self, first: usize, partitions: usize) -> Result<()> {
         let mut http = Http::connect(self.group.admin_ports[0], Protocol::Http1).await?;
         let route = Route::new(Method::POST, "/v1/admin/partitions", &[flower::JSON]);
@@ -149,12 +170,16 @@ impl Database {
 /// Limits the memory of an idle partition and the extra CPU time of a call.
 pub fn checks(all: &[Measurement]) -> Vec<Check> {
     let get = |case, label, metric| crate::report::find_labelled(all, case, label, metric);
-    let memory = [IDLE, RESTARTED].map(|case| {
+    let memory = [BOUNDED, RESTARTED, IDLE].map(|case| {
         let extra = |metric| Some(get(case, MANY, metric)? - get(case, SINGLE, metric)?);
         let each = extra(Metric::ResidentMib)
             .zip(extra(Metric::Partitions))
             .map(|(mib, count)| mib.max(0.0) * 1024.0 / count);
-        Check::at_most(&format!("KiB per partition, {case}"), each, 2.0)
+        Check {
+            // Without a limit, nothing is evicted, so the figure includes each partition's records.
+            required: case != IDLE,
+            ..Check::at_most(&format!("KiB per partition, {case}"), each, 2.0)
+        }
     });
     let cost = CASES.map(|(case, ..)| {
         let [many, single] =

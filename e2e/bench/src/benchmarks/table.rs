@@ -145,7 +145,7 @@ async fn compare(
                 .map(|protocol| (index, *protocol)),
         );
     }
-    for _ in 0..options.rounds() {
+    for _ in 0..options.rounds_or(5) {
         for (index, protocol) in &turns {
             let group = &mut groups[*index];
             let (case, label) = (spelling(&row), group.system.label(*protocol));

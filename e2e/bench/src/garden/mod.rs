@@ -57,26 +57,33 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
         Some(path) => String::from_utf8(read(path)?)?,
         None => PIZZA.into(),
     };
-    let mut measure = async |name, settings| {
+    let measure = async |samples: &mut Samples, name, settings| {
         let run = run::run(name, options, settings, &application).await?;
         samples.add(name, System::Flower.name(), run.values());
         anyhow::Ok(run)
     };
     let mut garden = Garden {
-        main: measure(MAIN, settings.clone()).await?,
+        main: measure(samples, MAIN, settings.clone()).await?,
         comparisons: Vec::new(),
         hashes: vec![[
             "Application".into(),
             cluster::sha256(application.as_bytes()),
         ]],
     };
-    for (name, settings) in comparisons(&settings) {
-        garden.comparisons.push(measure(name, settings).await?);
-    }
-    if with_etcd && let Some(one_group) = garden.comparisons.last() {
-        for system in [System::Etcd, System::Flower] {
-            let values = key_value::run(system, options, one_group.settings.clone()).await?;
-            samples.add(KEY_VALUE, system.name(), values);
+    // The runs take turns, so that a change in the machine's speed affects both sides of a ratio.
+    let comparisons = comparisons(&settings);
+    for round in 0..options.rounds() {
+        for (name, settings) in &comparisons {
+            let run = measure(samples, name, settings.clone()).await?;
+            if round == 0 || !run.errors().is_empty() {
+                garden.comparisons.push(run);
+            }
+        }
+        if with_etcd && let Some((_, one_group)) = comparisons.last() {
+            for system in [System::Etcd, System::Flower] {
+                let values = key_value::run(system, options, one_group.clone()).await?;
+                samples.add(KEY_VALUE, system.name(), values);
+            }
         }
     }
     for (name, path) in programs {

@@ -18,32 +18,38 @@ pub struct Garden {
     pub hashes: Vec<[String; 2]>,
     /// The main run.
     pub main: Run,
-    /// The shorter runs without leader kills.
+    /// The shorter runs without leader kills: the first round, and any later run with errors.
     pub comparisons: Vec<Run>,
 }
 
 impl Garden {
     /// The failed calls and audits of all runs.
     pub fn errors(&self) -> Vec<String> {
+        let runs = self.comparisons.iter().chain([&self.main]);
+        runs.flat_map(Run::errors).collect()
+    }
+}
+
+impl Run {
+    /// The failed calls and audits.
+    pub fn errors(&self) -> Vec<String> {
         let mut errors = Vec::new();
-        for run in self.comparisons.iter().chain([&self.main]) {
-            let mut add = |error: &str| errors.push(format!("{} run: {error}", run.name));
-            if let Some(error) = &run.calls.error {
-                add(&format!(
-                    "{} customer calls failed; the first: {error}",
-                    run.calls.failed
-                ));
-            } else if run.calls.completed == 0 {
-                add("no customer call started in the window; raise --duration");
-            }
-            run.groups
-                .iter()
-                .filter_map(|group| group.counters.error.as_deref())
-                .for_each(&mut add);
-            for (audit, finding) in &run.audits.0 {
-                if let Some(example) = &finding.example {
-                    add(&format!("the {audit:?} audit failed: {example}"));
-                }
+        let mut add = |error: &str| errors.push(format!("{} run: {error}", self.name));
+        if let Some(error) = &self.calls.error {
+            add(&format!(
+                "{} customer calls failed; the first: {error}",
+                self.calls.failed
+            ));
+        } else if self.calls.completed == 0 {
+            add("no customer call started in the window; raise --duration");
+        }
+        self.groups
+            .iter()
+            .filter_map(|group| group.counters.error.as_deref())
+            .for_each(&mut add);
+        for (audit, finding) in &self.audits.0 {
+            if let Some(example) = &finding.example {
+                add(&format!("the {audit:?} audit failed: {example}"));
             }
         }
         errors

@@ -66,7 +66,7 @@ pub struct Measurement {
     pub case: String,
     /// The system, followed by its protocol or configuration.
     pub system: String,
-    /// Medians over the rounds, except that failures are summed.
+    /// Medians over the rounds, except that failures and violations are summed.
     pub values: Values,
 }
 
@@ -158,7 +158,7 @@ fn summarize(rounds: Vec<Values>) -> Values {
                 ((all[last] - all[0]) / median * 100.0).round(),
             );
         }
-        let value = if metric == Metric::Failed {
+        let value = if matches!(metric, Metric::Failed | Metric::Violations) {
             all.iter().sum()
         } else {
             median

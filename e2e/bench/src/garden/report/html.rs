@@ -24,7 +24,7 @@ pub fn render(report: &Report, garden: &Garden) -> String {
     for run in &garden.comparisons {
         let name = escape(&run.name);
         body += &format!(
-            "<details><summary>Comparison run: {name}</summary>\n{}{}</details>\n",
+            "<details><summary>One round of the comparison run: {name}</summary>\n{}{}</details>\n",
             cards(run),
             details(run)
         );
