@@ -64,6 +64,10 @@ async fn run(options: &Options) -> Result<()> {
         options.target.url.is_empty() || names == [Name::Garden],
         "--url applies only to the garden benchmark"
     );
+    ensure!(
+        options.rows.is_empty() || names.contains(&Name::Table),
+        "--rows applies only to the table benchmark"
+    );
     let mut results = Results::new();
     let mut failures = Vec::new();
     for (index, name) in names.iter().copied().enumerate() {

@@ -109,6 +109,13 @@ pub fn spelling(value: &impl ValueEnum) -> String {
         .to_owned()
 }
 
+/// The flag that selects `chosen`, unless that is the default of all values.
+fn selection<T: ValueEnum + PartialEq>(flag: &str, chosen: &[T]) -> Option<String> {
+    let is_default = chosen.is_empty() || chosen == T::value_variants();
+    let names: Vec<_> = chosen.iter().map(spelling).collect();
+    (!is_default).then(|| format!("{flag} {}", names.join(",")))
+}
+
 impl Options {
     /// Chooses between the full size and the size for `--quick`.
     pub fn size<T>(&self, full: T, quick: T) -> T {
@@ -143,6 +150,11 @@ impl Options {
         let mut words = vec![format!("cargo e2e bench {}", spelling(&name))];
         words.extend(self.quick.then(|| "--quick".into()));
         words.push("--".into());
+        if name == Name::Table {
+            words.extend(selection("--rows", &self.rows));
+            words.extend(selection("--protocols", &self.protocols));
+        }
+        words.extend(selection("--systems", &self.systems));
         words.extend(self.seconds.map(|seconds| format!("--seconds {seconds}")));
         words.extend(self.rounds.map(|rounds| format!("--rounds {rounds}")));
         words.extend(
@@ -164,5 +176,20 @@ impl Options {
             }
         }
         words.join(" ").trim_end_matches(" --").into()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_printed_command_repeats_the_selection() {
+        let command = |line: &str| Options::parse_from(line.split(' ')).command(Name::Table);
+        assert_eq!(command("compare table"), "cargo e2e bench table");
+        assert_eq!(
+            command("compare --systems flower,etcd --rows write-1,idle --protocols h2"),
+            "cargo e2e bench table -- --rows write-1,idle --protocols h2c --systems flower,etcd"
+        );
     }
 }

@@ -117,18 +117,15 @@ impl Samples {
             .iter()
             .take(4)
             .map(|(metric, value)| format!("{} {}", metric.label(), number(*value)));
-        eprintln!(
-            "  {case:<16} {system:<18} {}",
-            figures.collect::<Vec<_>>().join("; ")
-        );
-        match self
-            .0
-            .iter_mut()
-            .find(|entry| entry.0 == case && entry.1 == system)
-        {
-            Some((_, _, rounds)) => rounds.push(values),
-            None => self.0.push((case.into(), system.into(), vec![values])),
-        }
+        let figures = figures.collect::<Vec<_>>().join("; ");
+        let known = |entry: &(String, String, _)| entry.0 == case && entry.1 == system;
+        let at = self.0.iter().position(known).unwrap_or_else(|| {
+            self.0.push((case.into(), system.into(), Vec::new()));
+            self.0.len() - 1
+        });
+        let rounds = &mut self.0[at].2;
+        rounds.push(values);
+        eprintln!("  {case:<16} {system:<18} #{} {figures}", rounds.len());
     }
 
     /// Reduces the rounds to one measurement each.
