@@ -20,9 +20,10 @@ pub(super) const FORMAT: u8 = 2;
 pub struct Layout(pub(super) Bytes);
 
 #[derive(Serialize, Deserialize)]
-struct Names {
-    #[serde(default)]
-    index_names: BTreeMap<String, String>,
+#[serde(bound(deserialize = "S: Deserialize<'de> + Ord"))]
+struct Names<S = String> {
+    #[serde(default = "BTreeMap::new")]
+    index_names: BTreeMap<S, S>,
     #[serde(default)]
     generation: Generation,
 }
@@ -52,11 +53,37 @@ impl Layout {
     /// # Errors
     /// If the record is corrupt.
     pub fn apply(&self, deployment: &mut Deployment) -> Result<(), ViewError> {
+        // Workers switch between tenants on every call. Those have the same indexes, so the names
+        // can be overwritten in place.
+        if let Ok((revision, names)) = decode::<&str>(&self.0)
+            && deployment.index_names.keys().eq(names.index_names.keys())
+        {
+            let stored = deployment.index_names.values_mut();
+            for (old, new) in stored.zip(names.index_names.into_values()) {
+                new.clone_into(old);
+            }
+            (deployment.revision, deployment.generation) = (revision, names.generation);
+            return Ok(());
+        }
         let (revision, names) = decode(&self.0)?;
-        deployment.revision = revision;
         deployment.index_names = names.index_names;
-        deployment.generation = names.generation;
+        (deployment.revision, deployment.generation) = (revision, names.generation);
         Ok(())
+    }
+
+    /// Like [`Self::apply`], for a deployment that has the layout `current`.
+    pub(crate) fn replace(
+        &self,
+        current: &Self,
+        deployment: &mut Deployment,
+    ) -> Result<(), ViewError> {
+        match self.0.split_first_chunk() {
+            Some((revision, names)) if current.0.get(revision.len()..) == Some(names) => {
+                deployment.revision = Revision(u64::from_be_bytes(*revision));
+                Ok(())
+            }
+            _ => self.apply(deployment),
+        }
     }
 
     fn encode(revision: Revision, names: &Names) -> Self {
@@ -70,7 +97,9 @@ impl Layout {
 }
 
 /// Reads a deployment record of either format.
-fn decode(value: &[u8]) -> Result<(Revision, Names), ViewError> {
+fn decode<'a, S: Deserialize<'a> + Ord>(
+    value: &'a [u8],
+) -> Result<(Revision, Names<S>), ViewError> {
     let Some((revision, [_format, json @ ..])) = value.split_first_chunk() else {
         return Err(record::damaged("a deployment record", "it is truncated"));
     };
@@ -106,4 +135,35 @@ pub(crate) fn load_shared(view: &dyn View, hash: &str) -> Result<Deployment, Vie
 
 fn missing(hash: &str) -> ViewError {
     ViewError(format!("deployment {hash} is missing from storage"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_deployment_switches_between_any_two_layouts() {
+        let names: [&[(&str, &str)]; 5] = [
+            &[],
+            &[("t.a", "a.10"), ("t.b", "b.10")],
+            &[("t.a", "a.7"), ("t.b", "b.1000")],
+            &[("t.a", "a.7"), ("t.c", "c.7")],
+            &[("t.a", "\"escaped\""), ("t.c", "c.7")],
+        ];
+        let deployment = |n: usize| {
+            let names = names[n / 3].iter();
+            Deployment {
+                revision: Revision(n as u64),
+                index_names: names.map(|(k, v)| (k.to_string(), v.to_string())).collect(),
+                generation: Generation(n as u64 % 3 / 2),
+                ..Deployment::fresh("", Default::default())
+            }
+        };
+        for (from, to) in (0..15).flat_map(|from| (0..15).map(move |to| (from, to))) {
+            let (mut switched, wanted) = (deployment(from), Layout::of(&deployment(to)));
+            let current = Layout::of(&switched);
+            wanted.replace(&current, &mut switched).unwrap();
+            assert_eq!(Layout::of(&switched), wanted, "{from} to {to}");
+        }
+    }
 }

@@ -128,7 +128,7 @@ impl Isolate {
     /// If the layout is corrupt.
     pub fn set_layout(&mut self, layout: deploy::Layout) -> Result<(), crate::ViewError> {
         if self.layout != layout {
-            layout.apply(Arc::make_mut(&mut self.deployment))?;
+            layout.replace(&self.layout, Arc::make_mut(&mut self.deployment))?;
             self.layout = layout;
         }
         Ok(())

@@ -1,10 +1,11 @@
 //! Keeps one named partition from filling the query queue.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use flower_api::wire::{Problem, code};
 use flower_engine::partition::Partition;
 use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
 
 /// The evaluations that wait for a worker.
 #[derive(Clone, Default)]
@@ -13,7 +14,7 @@ pub(super) struct Fairness(Arc<Mutex<Counts>>);
 #[derive(Default)]
 struct Counts {
     total: usize,
-    each: BTreeMap<Partition, usize>,
+    each: FxHashMap<Partition, usize>,
 }
 
 /// A place in the queue, held until it is dropped.
