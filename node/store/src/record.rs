@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_engine::{Entry, Patch, Write, entry::BadEntry};
+pub(crate) use flower_engine::view::last_writes;
+use flower_engine::{Entry, Patch, entry::BadEntry};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -58,23 +59,6 @@ impl Payload {
     }
 }
 
-/// The last write of each key, sorted.
-pub(crate) fn last_writes(patches: &[Arc<Patch>]) -> Vec<&Write> {
-    let mut writes: Vec<&Write> = patches.iter().flat_map(|p| p.writes()).collect();
-    // Stable, so that of equal keys the last patch's write stays last.
-    writes.sort_by(|a, b| (a.space, &a.key).cmp(&(b.space, &b.key)));
-    let mut last: Vec<&Write> = Vec::with_capacity(writes.len());
-    for write in writes {
-        match last.last_mut() {
-            Some(before) if before.space == write.space && before.key == write.key => {
-                *before = write;
-            }
-            _ => last.push(write),
-        }
-    }
-    last
-}
-
 /// Bytes are not a record.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BadRecord {
@@ -103,7 +87,12 @@ impl LogRecord {
 
     /// Format, position, kind, payload, checksum.
     pub fn encode(&self) -> Bytes {
-        let mut out = Vec::with_capacity(self.size() as usize + 64);
+        let payload = match &self.payload {
+            Payload::Entry(entry) => entry.encoded_size(),
+            Payload::Blank => 0,
+            Payload::Membership(bytes) => bytes.len(),
+        };
+        let mut out = Vec::with_capacity(HEAD_BYTES + payload + CHECKSUM_BYTES);
         out.push(FORMAT);
         for n in [
             self.position.term,
@@ -116,7 +105,7 @@ impl LogRecord {
             Payload::Blank => out.push(0),
             Payload::Entry(entry) => {
                 out.push(1);
-                out.extend_from_slice(&entry.encode());
+                out = entry.encode_after(out);
             }
             Payload::Membership(bytes) => {
                 out.push(2);

@@ -20,7 +20,7 @@ use crate::{
     backend::{self, OpenFile},
     disk::{Disk, FileName},
     error::{Fatal, OpenError},
-    record::{LogPosition, Payload, last_writes},
+    record::{LogPosition, Payload},
     tables::{self, OWN, own},
     value_cache::{ValueCache, ValueCacheStats},
     view::{Registry, Standing, StateView, Totals, Views, seq_of},
@@ -246,19 +246,17 @@ impl State {
             "entry {position} after {:?}",
             self.standing.applied
         );
-        let writes = last_writes(payload.patches());
+        let patch = Patch::merged(payload.patches());
         let bytes = match payload {
             Payload::Blank => 0,
             Payload::Entry(entry) => entry.size(),
             Payload::Membership(bytes) => bytes.len() as u64,
         };
-        for write in &writes {
+        for write in patch.writes() {
             self.cache
                 .written(write.space, &write.key, seq_of(Some(position)));
         }
-        let patch = Arc::new(Patch::from_sorted(
-            writes.iter().copied().cloned().collect(),
-        ));
+        let writes = patch.writes().len();
         self.buffer.patches.push(patch.clone());
         self.buffer.bytes += bytes;
         if let Payload::Membership(bytes) = payload {
@@ -272,7 +270,7 @@ impl State {
         );
         Ok(Applied {
             position,
-            writes: writes.len(),
+            writes,
             bytes,
         })
     }

@@ -64,15 +64,24 @@ impl Entry {
         self.patches.iter().map(|p| p.size()).sum()
     }
 
-    /// For disk and wire: format byte, then postcard.
+    /// An upper bound on the length of [`Self::encode`], for keys and values below 2 MiB.
+    pub fn encoded_size(&self) -> usize {
+        let writes: usize = self.patches.iter().map(|p| p.writes().len() + 1).sum();
+        self.size() as usize + 6 * writes + 32
+    }
+
+    /// The form on disk and between peers: a format byte, then postcard.
+    pub fn encode(&self) -> Vec<u8> {
+        self.encode_after(Vec::with_capacity(self.encoded_size()))
+    }
+
+    /// Appends [`Self::encode`] to a buffer.
     ///
     /// # Panics
-    /// Never: postcard into a growing vector does not fail for these types.
-    pub fn encode(&self) -> Vec<u8> {
-        let start = Vec::with_capacity(self.size() as usize + 64);
-        let mut out = start;
-        out.push(FORMAT);
-        postcard::to_extend(self, out).expect("postcard into a vector")
+    /// Never: postcard cannot fail for these types.
+    pub fn encode_after(&self, mut buffer: Vec<u8>) -> Vec<u8> {
+        buffer.push(FORMAT);
+        postcard::to_extend(self, buffer).expect("postcard into a vector")
     }
 
     /// The inverse of [`Entry::encode`].

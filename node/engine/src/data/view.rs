@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeMap, btree_map},
     ops::Bound,
+    sync::Arc,
 };
 
 use bytes::Bytes;
@@ -128,6 +129,15 @@ impl Patch {
         Self { writes }
     }
 
+    /// The combined effect of a sequence of patches.
+    pub fn merged(patches: &[Arc<Self>]) -> Arc<Self> {
+        if let [only] = patches {
+            return only.clone();
+        }
+        let writes = last_writes(patches).into_iter().cloned().collect();
+        Arc::new(Self { writes })
+    }
+
     /// The writes of a key range.
     fn range(&self, space: Space, from: Bound<&[u8]>, to: Bound<&[u8]>) -> &[Write] {
         let writes = &self.writes;
@@ -147,6 +157,15 @@ impl Patch {
             .windows(2)
             .all(|w| (w[0].space, &w[0].key) < (w[1].space, &w[1].key))
     }
+}
+
+/// The last write of each key, sorted.
+pub fn last_writes(patches: &[Arc<Patch>]) -> Vec<&Write> {
+    let mut writes: Vec<&Write> = patches.iter().rev().flat_map(|p| p.writes()).collect();
+    // The sort is stable, so the last patch's write comes first among equal keys.
+    writes.sort_by(|a, b| (a.space, &a.key).cmp(&(b.space, &b.key)));
+    writes.dedup_by(|a, b| a.space == b.space && a.key == b.key);
+    writes
 }
 
 /// Collects writes; the last one of a key holds.

@@ -105,6 +105,22 @@ impl ReadSet {
             .any(|(space, key)| self.touched_by_key(space, key))
     }
 
+    /// Like [`Self::touched_by_keys`] for sorted keys, and faster when there are many.
+    pub fn touched_by_sorted(&self, keys: &[(Space, Bytes)]) -> bool {
+        if keys.len() <= self.records.len() + self.windows.len() {
+            return self.touched_by_keys(keys.iter().map(|(space, key)| (*space, &key[..])));
+        }
+        let written = |record| keys.binary_search(record).is_ok();
+        let written_in = |window: &Window| {
+            let start = (window.space, &window.from);
+            let rest = &keys[keys.partition_point(|(space, key)| (*space, key) < start)..];
+            rest.iter()
+                .take_while(|(space, key)| *space == window.space && !window.ends_before(key))
+                .any(|(space, key)| window.covers(*space, key))
+        };
+        self.records.iter().any(written) || self.windows.iter().any(written_in)
+    }
+
     /// Whether this patch may change the result.
     pub fn touched_by(&self, patch: &Patch) -> bool {
         self.touched_by_keys(patch.writes().iter().map(|w| (w.space, &w.key[..])))
@@ -262,6 +278,10 @@ mod tests {
                 patch.delete(*space, key.clone());
                 prop_assert_eq!(set.touched_by(&patch.seal()), expected);
             }
+            let sorted: BTreeSet<_> = writes.into_iter().map(|(s, key)| (s, Bytes::from(key))).collect();
+            let sorted = Vec::from_iter(sorted);
+            let expected = sorted.iter().any(|(space, key)| set.touched_by_key(*space, key));
+            prop_assert_eq!(set.touched_by_sorted(&sorted), expected);
             let merged: Vec<&Window> = set.windows().collect();
             for pair in merged.windows(2) {
                 let apart = pair[0].space < pair[1].space || pair[0].ends_before(&pair[1].from);

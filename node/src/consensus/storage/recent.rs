@@ -19,7 +19,7 @@ pub struct Written {
     pub index: u64,
     /// The last revision that it holds.
     pub revision: Revision,
-    /// What it wrote; receipts are left out, as no query reads them.
+    /// Its keys, sorted. Receipts are left out, because no query reads them.
     pub keys: Arc<[(Space, Bytes)]>,
     bytes: u64,
 }
@@ -29,22 +29,26 @@ impl Written {
     pub fn of(index: u64, entry: &Entry) -> Self {
         let writes = entry.patches.iter().flat_map(|patch| patch.writes());
         let seen = |space| !matches!(space, Space::Receipts | Space::ReceiptsByAge);
-        let keys: Arc<[(Space, Bytes)]> = writes
+        let mut keys: Vec<_> = writes
             .filter(|write| seen(write.space))
             .map(|write| (write.space, write.key.clone()))
             .collect();
+        if entry.patches.len() > 1 {
+            keys.sort();
+            keys.dedup();
+        }
         let bytes = keys.iter().map(|(_, key)| key.len() as u64 + KEY_BYTES);
         Self {
             index,
             revision: entry.revision,
             bytes: bytes.sum::<u64>() + KEY_BYTES,
-            keys,
+            keys: keys.into(),
         }
     }
 
     /// Whether it may have changed what was read.
     pub fn touches(&self, reads: &ReadSet) -> bool {
-        reads.touched_by_keys(self.keys.iter().map(|(space, key)| (*space, &key[..])))
+        reads.touched_by_sorted(&self.keys)
     }
 }
 

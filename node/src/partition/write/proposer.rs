@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flower_engine::{
-    Entry,
+    Entry, Patch,
     sequencer::{BatchFailure, BatchId, Event},
 };
 use tokio::sync::mpsc;
@@ -38,11 +38,13 @@ pub(super) async fn proposer(
             () = parts.env.tasks.stopping() => return Ok(()),
             next = to_propose.recv() => next,
         };
-        let Some(next) = next else { return Ok(()) };
+        let Some(mut next) = next else { return Ok(()) };
         let batch = next.batch;
         let proposed = if next.epoch == broken {
             Err(ProposeError::NotDone { leader: None })
         } else {
+            // A key that several mutations wrote is then logged, sent and applied only once.
+            next.entry.patches = vec![Patch::merged(&next.entry.patches)];
             let deadline = parts.env.clock.mono() + PROPOSE_LIMIT;
             parts
                 .consensus

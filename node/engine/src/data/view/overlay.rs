@@ -185,6 +185,7 @@ mod tests {
             let mut expected = PatchBuilder::new();
             all.iter().for_each(|patch| expected.add(PatchBuilder::from(&**patch)));
             let merged = all.iter().fold(Patch::default(), |merged, patch| merged.then(patch));
+            prop_assert_eq!(&merged, &*Patch::merged(&all));
             prop_assert_eq!(merged, expected.seal());
         }
 
