@@ -15,9 +15,9 @@ unsafe extern "C" {
 /// The global allocator of `flower`.
 pub struct Allocator;
 
-/// Whether any block suits `layout`: mimalloc aligns them all to a pointer.
+/// Whether any block suits `layout`. Like `malloc`, mimalloc aligns blocks of 16 bytes or more to 16.
 fn is_naturally_aligned(layout: Layout) -> bool {
-    layout.align() <= align_of::<*const u8>()
+    layout.align() <= layout.size().min(16)
 }
 
 // SAFETY: every block comes from mimalloc, with at least the size and alignment of its layout.

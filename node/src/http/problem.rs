@@ -49,7 +49,7 @@ pub(super) fn set_text(headers: &mut http::HeaderMap, name: impl IntoHeaderName,
     }
 }
 
-/// Sets a header that differs in every response. HTTP/2 then keeps it out of its compression table,
+/// Sets a header that changes often. HTTP/2 then keeps it out of its compression table,
 /// where it would evict the headers that repeat.
 pub(super) fn set_unique(
     headers: &mut http::HeaderMap,

@@ -67,7 +67,7 @@ async fn run_query(call: Call, body: Body) -> Answer {
     };
     let headers = response.headers_mut();
     set_unique(headers, names::REQUEST_ID, &call.id);
-    headers.insert(names::REVISION, answer.revision.0.into());
+    set_unique(headers, names::REVISION, answer.revision.0);
     set_text(headers, names::DEPLOYMENT, &answer.deployment);
     match class {
         ReadClass::Local => drop(headers.insert(names::READ_SERVED, LOCAL)),
