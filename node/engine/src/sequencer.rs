@@ -36,7 +36,7 @@ mod queue;
 mod types;
 mod waiting;
 
-use batch::{Batch, Pressure, Proposed, Verdict, mix, overloaded, timed_out};
+use batch::{Batch, MAX_LINGERS, Pressure, Proposed, Verdict, mix, overloaded, timed_out};
 use preparing::{Next, Preparations, Preparing, is_mutation};
 use queue::Queue;
 pub use types::*;
@@ -101,6 +101,10 @@ pub struct Lane {
     last_number: u64,
     woken_ms: Option<u64>,
     linger_ms: u64,
+    /// The CPU counts as saturated until then.
+    starved_until_ms: u64,
+    /// The most mutations in progress at once since the last proposal.
+    peak_calls: usize,
 }
 
 impl Lane {
@@ -119,6 +123,8 @@ impl Lane {
             last_number: 0,
             woken_ms: None,
             linger_ms: 0,
+            starved_until_ms: 0,
+            peak_calls: 0,
         }
     }
 
@@ -128,6 +134,19 @@ impl Lane {
     pub fn with_linger(mut self, ms: u64) -> Self {
         self.linger_ms = ms;
         self
+    }
+
+    /// Notes how long an idle worker took to start a command. Half the linger time or more
+    /// means that the CPU is saturated, so the next batches stay open longer.
+    pub fn note_wake_up(&mut self, delay_ms: u64, mono_ms: u64) {
+        if delay_ms >= self.linger_ms / 2 {
+            self.starved_until_ms = mono_ms + 2 * MAX_LINGERS * self.linger_ms;
+        }
+    }
+
+    /// The number of commands that are being evaluated.
+    pub fn evaluating(&self) -> usize {
+        self.preparing.len()
     }
 
     /// Whether a work under this receipt's record key is under way.
@@ -256,6 +275,7 @@ impl Lane {
         if let Some((key, fingerprint)) = key {
             self.key_of.insert(job, key.clone());
             self.keys.insert(key, (job, fingerprint));
+            self.peak_calls = self.peak_calls.max(self.keys.len());
         }
         self.waiting.join(job, ticket, deadline_ms);
         self.queue.push(job, Arc::new(work));
@@ -487,6 +507,11 @@ impl Lane {
             queued: self.queue.len(),
             evaluating: !self.preparing.is_empty(),
             replicating: !self.proposed.is_empty(),
+            // A larger batch might never fill, because callers wait for their responses.
+            expected: match now.mono_ms < self.starved_until_ms {
+                true => self.peak_calls,
+                false => 0,
+            },
         };
         let until = self.filling.front()?.open_until(pressure, self.linger_ms);
         until.filter(|until| now.mono_ms < *until)
@@ -505,6 +530,7 @@ impl Lane {
             let Some(batch) = self.filling.pop_front() else {
                 return;
             };
+            self.peak_calls = self.keys.len();
             out.push(Effect::Propose {
                 term,
                 batch: id,

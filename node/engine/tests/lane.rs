@@ -832,6 +832,46 @@ fn a_small_batch_waits_for_the_previous_one_but_not_indefinitely() {
     }
 }
 
+/// Evaluates `count` concurrent calls and applies their batch. Returns how long it stayed open.
+fn burst(bench: &mut Bench, first: u64, count: u64) -> u64 {
+    let began_ms = bench.now.mono_ms;
+    let mut effects = bench.call(first, &format!("call-{first}"), "{}");
+    for ticket in first + 1..first + count {
+        bench.call(ticket, &format!("call-{ticket}"), "{}");
+    }
+    for _ in 0..count {
+        effects = bench.prepared(preparing(&effects).0, 10);
+    }
+    while proposed(&effects).is_empty() && bench.now.mono_ms < 900 {
+        bench.now.mono_ms += 1;
+        effects = bench.step(Event::Deadline);
+    }
+    let batch = proposed(&effects)[0].0;
+    bench.step(Event::Applied { batch });
+    bench.now.mono_ms - began_ms
+}
+
+#[test]
+fn a_starved_node_holds_a_small_batch_only_for_recent_callers() {
+    for (case, delay_ms, pause_ms, before, calls, open_ms) in [
+        ("more callers are expected", 5, 0, 8, 2, 100),
+        ("the delay is short", 4, 0, 8, 2, 0),
+        ("the delay was long ago", 5, 200, 8, 2, 0),
+        ("all callers are back", 5, 0, 8, 8, 0),
+        ("a lone call", 5, 0, 8, 1, 0),
+        ("a large batch", 5, 0, 40, 32, 0),
+    ] {
+        let mut bench = Bench::new(LaneSettings::default());
+        bench.lane = bench.lane.with_linger(10);
+        bench.lead(1);
+        bench.lane.note_wake_up(delay_ms, 0);
+        assert_eq!(burst(&mut bench, 0, before), 0, "{case}");
+        bench.now.mono_ms = pause_ms;
+        assert_eq!(burst(&mut bench, 100, calls), open_ms, "{case}");
+        assert_eq!(burst(&mut bench, 200, calls), 0, "{case}, repeated");
+    }
+}
+
 #[test]
 fn only_a_batch_proposed_after_a_rejection_confirms_the_leader() {
     let reject = |bench: &mut Bench, ticket, key| {

@@ -119,6 +119,11 @@ impl Workers {
         self.0.desks.len().saturating_sub(1).max(1)
     }
 
+    /// Whether one of them runs no queries.
+    pub(crate) fn reserves_for_mutations(&self) -> bool {
+        self.0.desks.len() > 1
+    }
+
     /// Bytes of all JavaScript heaps, as of their last calls.
     pub fn heap_bytes(&self) -> u64 {
         let heaps = self.0.desks.iter();

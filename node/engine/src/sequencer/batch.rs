@@ -17,7 +17,7 @@ use crate::data::{
 /// Mutations in a batch beyond which the fixed cost of a log entry matters little.
 const LARGE_BATCH: usize = 32;
 /// The longest time that a batch stays open, as a multiple of the linger time.
-const MAX_LINGERS: u64 = 10;
+pub(super) const MAX_LINGERS: u64 = 10;
 
 /// The response that a caller gets once the batch is applied.
 #[derive(Debug)]
@@ -36,6 +36,8 @@ pub(super) struct Pressure {
     pub(super) evaluating: bool,
     /// Whether an earlier batch is proposed but not applied.
     pub(super) replicating: bool,
+    /// The number of callers worth waiting for; zero unless the CPU is saturated.
+    pub(super) expected: usize,
 }
 
 /// Validated commands that become one log entry.
@@ -70,12 +72,15 @@ impl Batch {
         let idle = pressure.queued == 0 && !pressure.evaluating;
         // With half of the calls in each, one batch replicates while the next is evaluated.
         let large = size >= pressure.queued.max(LARGE_BATCH);
-        if self.kind != EntryKind::Mutations || (!pressure.replicating && (idle || large)) {
+        // A slow commit or a slow wake-up means a saturated CPU or disk. Small entries add to it.
+        let incomplete = size > 1 && self.verdicts.len() < pressure.expected;
+        let saturated = !large && (pressure.replicating || incomplete);
+        let ready = !saturated && !pressure.replicating && (idle || large);
+        if self.kind != EntryKind::Mutations || ready {
             return None;
         }
         let longest = self.opened_ms + MAX_LINGERS * linger_ms;
-        Some(if pressure.replicating && !large {
-            // A commit this slow means a saturated CPU or disk, and small entries would add to it.
+        Some(if saturated {
             longest
         } else if pressure.queued > size {
             // Larger batches drain a backlog faster, but a slow mutation must not hold up the rest.

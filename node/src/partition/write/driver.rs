@@ -235,6 +235,10 @@ impl Driver {
         let (workers, writer) = (&self.parts.workers, self.writer.clone());
         let caller = self.lane.first_caller(job);
         let caller = caller.and_then(|ticket| self.waiting.get(&ticket));
+        let clock = self.parts.env.clock.clone();
+        let queued = clock.mono();
+        // If so, the command waits only for a CPU, not for another call.
+        let worker_is_idle = self.lane.evaluating() == 1 && workers.reserves_for_mutations();
         let request = Request {
             wall: match work.inner() {
                 Work::Mutate(_) | Work::Fire(_) => workers.call_limit(),
@@ -242,11 +246,12 @@ impl Driver {
             },
             purpose: Purpose::Mutation,
             bundle: None,
-            deadline: self.parts.env.clock.mono() + WORKER_LIMIT,
+            deadline: queued + WORKER_LIMIT,
             scope: caller.map(|c| c.scope.clone()).unwrap_or_default(),
         };
         let (metrics, retention_ms) = (self.parts.metrics.clone(), self.parts.retention_ms);
         let run = move |isolates: &mut Isolates, deadline: &Deadline| {
+            let started = clock.mono();
             let view: Arc<dyn View> = match overlay.is_empty() {
                 true => newest,
                 false => Arc::new(Overlay::new(newest, overlay)),
@@ -255,13 +260,19 @@ impl Driver {
             if let Some(cost) = isolates.take_cost() {
                 metrics.propagation(&cost);
             }
-            done
+            (started, done)
         };
         // Fails only during shutdown, which fails every waiting call.
         let _ = workers.submit(request, run, move |prepared| {
             writer.drive(|driver| {
                 let (outcome, reads) = match prepared {
-                    Ok(outcome) => outcome.map_err(|error| Fatal::new(error.to_string()))?,
+                    Ok((started, outcome)) => {
+                        if worker_is_idle {
+                            let delay_ms = started.ms() - queued.ms();
+                            driver.lane.note_wake_up(delay_ms, started.ms());
+                        }
+                        outcome.map_err(|error| Fatal::new(error.to_string()))?
+                    }
                     // An empty read set: a call that timed out is not retried after a conflict.
                     Err(problem) => (Prepared::Refuse(problem), Some(Arc::default())),
                 };
