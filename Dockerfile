@@ -10,6 +10,7 @@ COPY . .
 RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/registry,sharing=locked \
     --mount=type=cache,id=flower-target-${TARGETARCH},target=/src/target,sharing=locked \
     cargo build --locked --release --config .cargo/release.toml --bins -p flower-node -p flower-operator \
+    --config 'build.rustflags=["-Cprofile-use=/src/.cargo/flower.profdata"]' \
     && install -D --strip -t /out target/release/flower target/release/flower-operator
 
 FROM debian:bookworm-slim AS runtime

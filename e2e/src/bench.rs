@@ -1,6 +1,7 @@
 //! `cargo e2e bench`: builds and installs what `flower-compare` needs, then runs it.
 
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result};
@@ -27,7 +28,7 @@ const NAMES: [&str; 12] = [
 ];
 
 /// The packages of the release images, so that the measured binary is the shipped one.
-const NODE: &str = "-p flower-node -p flower-operator --bin flower";
+pub const NODE: &str = "-p flower-node -p flower-operator --bin flower";
 
 /// Benchmark selection.
 #[derive(clap::Args)]
@@ -82,7 +83,7 @@ pub async fn execute(options: &Options) -> Result<()> {
 async fn prepare(options: &Options) -> Result<Command> {
     let release = target().join("release");
     let flower = release.join("flower");
-    let mut command = Command::new(release.join("flower-compare"));
+    let mut command = Command::new(driver());
     command.args(&options.name).arg("--flower").arg(&flower);
     if options.wants("table") && !has_postgres() && on_path("apt-get") {
         install("postgresql").await?;
@@ -96,16 +97,35 @@ async fn prepare(options: &Options) -> Result<Command> {
     }
     if options.wants("allocator") {
         let copy = release.join("flower-system-allocator");
-        build(&format!("{NODE} --no-default-features")).await?;
+        build_node(&format!("{NODE} --no-default-features")).await?;
         std::fs::copy(&flower, &copy)?;
         command.arg("--flower-system-allocator").arg(copy);
     }
-    build(NODE).await?;
-    build("-p flower-compare").await?;
+    build_node(NODE).await?;
+    show(driver_build()).await?;
     Ok(command)
 }
 
-async fn build(selection: &str) -> Result<()> {
+async fn build_node(selection: &str) -> Result<()> {
+    let mut cargo = release_build(selection);
+    cargo.args(crate::pgo::optimized());
+    show(cargo).await
+}
+
+/// The path of `flower-compare`. It has its own target folder, because its compiler flags differ.
+pub fn driver() -> PathBuf {
+    target().join("driver/release/flower-compare")
+}
+
+/// The command that builds [`driver`].
+pub fn driver_build() -> tokio::process::Command {
+    let mut cargo = release_build("-p flower-compare");
+    cargo.arg("--target-dir").arg(target().join("driver"));
+    cargo
+}
+
+/// The command for a release build of the selected packages, without a profile.
+pub fn release_build(selection: &str) -> tokio::process::Command {
     let mut cargo = tokio::process::Command::new("cargo");
     cargo
         .args(["build", "--locked"])
@@ -114,7 +134,7 @@ async fn build(selection: &str) -> Result<()> {
         // Features of the other workspace members would enable the test hooks.
         .env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION")
         .current_dir(root());
-    show(cargo).await
+    cargo
 }
 
 fn has_postgres() -> bool {

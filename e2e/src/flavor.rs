@@ -80,7 +80,10 @@ impl Flavor {
             Self::Release => {
                 // Features of the other workspace members would enable the test hooks.
                 cargo.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION");
-                cargo.args(RELEASE).args(shipped);
+                cargo
+                    .args(RELEASE)
+                    .args(crate::pgo::optimized())
+                    .args(shipped);
                 target().join("release")
             }
             Self::Test => {

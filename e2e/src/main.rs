@@ -24,6 +24,7 @@ mod kube;
 mod leftovers;
 mod net;
 mod paths;
+mod pgo;
 mod process;
 mod programs;
 mod progress;
@@ -69,6 +70,8 @@ enum Command {
     },
     /// Benchmark a release build beside PostgreSQL, etcd and Redis; needs no Kubernetes
     Bench(bench::Options),
+    /// Record the profile that release builds are optimized with; needs llvm-profdata
+    Pgo,
     /// Run kubectl against the local cluster
     Kubectl {
         /// Arguments for kubectl
@@ -135,6 +138,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
             });
         }
         Command::Bench(options) => bench::execute(&options).await?,
+        Command::Pgo => pgo::record().await?,
         Command::Kubectl { args } => return pass_through(&paths, "kubectl", &args),
         Command::Helm { args } => return pass_through(&paths, "helm", &args),
         Command::Agent => agent::run(&paths).await?,

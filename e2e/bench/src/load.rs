@@ -93,7 +93,8 @@ impl Load {
         duration: Duration,
     ) -> Result<Values> {
         if self.operation == Operation::CachedRead {
-            for key in 0..self.keys {
+            // A large cache admits a result only when its query is repeated.
+            for key in (0..self.keys).flat_map(|key| [key; 2]) {
                 clients[0].call(&Call::new(self.operation, key)).await?;
             }
         }

@@ -95,6 +95,13 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
+        // An instrumented build writes its counters only when it exits normally. Two signals make
+        // it do so at once.
+        let mut variables = self.command.get_envs();
+        if variables.any(|(name, _)| name == "LLVM_PROFILE_FILE") {
+            self.signal(libc::SIGINT);
+            self.stop_signal = libc::SIGTERM;
+        }
         self.stop();
     }
 }

@@ -1,0 +1,85 @@
+//! Profile-guided optimization: the profile that release builds use, and the command that records it.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use tokio::process::Command;
+
+use crate::bench::{NODE, release_build};
+use crate::paths::{root, target};
+use crate::progress::heading;
+use crate::run::{run, show};
+
+const PROFILE: &str = ".cargo/flower.profdata";
+
+/// The training runs, as arguments of `flower-compare`. Code that they miss is optimized as usual.
+const TRAINING: [&str; 3] = [
+    "table --seconds 1",
+    "garden --groups 2 --concurrency 128 --duration 8 --comparison-duration 3",
+    "watches tls --quick",
+];
+
+/// Cargo arguments that optimize a release build with the recorded profile.
+pub fn optimized() -> [String; 2] {
+    rustflag("profile-use", &root().join(PROFILE))
+}
+
+/// The path must be absolute, because Cargo compiles each dependency in its own folder.
+fn rustflag(name: &str, path: &Path) -> [String; 2] {
+    let flags = serde_json::json!([format!("-C{name}={}", path.display())]);
+    ["--config".into(), format!("build.rustflags={flags}")]
+}
+
+/// Builds an instrumented node, runs the training workloads and replaces the profile.
+pub async fn record() -> Result<()> {
+    let merger = merger().await?;
+    let folder = target().join("pgo");
+    heading("Building an instrumented node");
+    let mut instrumented = release_build(NODE);
+    instrumented
+        .args(rustflag("profile-generate", &folder.join("unused")))
+        .arg("--target-dir")
+        .arg(&folder);
+    show(instrumented).await?;
+    show(crate::bench::driver_build()).await?;
+
+    heading("Running the training workloads");
+    let counts = tempfile::tempdir_in(&folder)?;
+    let files = counts.path().join("%m.profraw");
+    for arguments in TRAINING {
+        let mut driver = Command::new(crate::bench::driver());
+        driver
+            .args(arguments.split(' '))
+            .args(["--systems", "flower", "--rounds", "1", "--env"])
+            .arg(format!("LLVM_PROFILE_FILE={}", files.display()))
+            .arg("--flower")
+            .arg(folder.join("release/flower"))
+            .current_dir(&folder);
+        show(driver).await?;
+    }
+
+    let merged = folder.join("flower.profdata");
+    let mut merge = Command::new(merger);
+    merge
+        .args(["merge", "--sparse", "--output"])
+        .args([&merged, counts.path()]);
+    show(merge)
+        .await
+        .context("llvm-profdata must match the LLVM version that `rustc -vV` prints")?;
+    std::fs::copy(merged, root().join(PROFILE))?;
+    println!("updated {PROFILE}");
+    Ok(())
+}
+
+/// Finds `llvm-profdata`. One on the `PATH` is usually too old for the compiler's files.
+async fn merger() -> Result<PathBuf> {
+    let libraries = run("rustc", &["--print", "target-libdir"]).await?;
+    let bundled = Path::new(libraries.trim()).with_file_name("bin/llvm-profdata");
+    let path = std::env::var_os("LLVM_PROFDATA").map_or(bundled, PathBuf::from);
+    ensure!(
+        path.exists(),
+        "{} is missing; run `rustup component add llvm-tools`, or set LLVM_PROFDATA to its path",
+        path.display()
+    );
+    Ok(path)
+}
