@@ -81,10 +81,9 @@ pub async fn execute(options: &Options) -> Result<()> {
 }
 
 async fn prepare(options: &Options) -> Result<Command> {
-    let release = target().join("release");
-    let flower = release.join("flower");
+    let mut flower = target().join("release/flower");
     let mut command = Command::new(driver());
-    command.args(&options.name).arg("--flower").arg(&flower);
+    command.args(&options.name);
     if options.wants("table") && !has_postgres() && on_path("apt-get") {
         install("postgresql").await?;
     }
@@ -96,31 +95,48 @@ async fn prepare(options: &Options) -> Result<Command> {
         install("redis-server").await?;
     }
     if options.wants("allocator") {
-        let copy = release.join("flower-system-allocator");
-        build_node(&format!("{NODE} --no-default-features")).await?;
-        std::fs::copy(&flower, &copy)?;
-        command.arg("--flower-system-allocator").arg(copy);
+        let system = build_plain("flower-system", "--no-default-features").await?;
+        let mimalloc = build_plain("flower-mimalloc", "--features flower-node/mimalloc").await?;
+        command.arg("--flower-system-allocator").arg(system);
+        command.arg("--flower-mimalloc").arg(&mimalloc);
+        if options.name.is_some() {
+            flower = mimalloc;
+        }
     }
-    build_node(NODE).await?;
+    if options.name.as_deref() != Some("allocator") {
+        let mut cargo = release_build(NODE);
+        cargo.args(crate::pgo::optimized());
+        show(cargo).await?;
+    }
     show(driver_build()).await?;
+    command.arg("--flower").arg(flower);
     Ok(command)
 }
 
-async fn build_node(selection: &str) -> Result<()> {
-    let mut cargo = release_build(selection);
-    cargo.args(crate::pgo::optimized());
-    show(cargo).await
+/// Builds a node without the optimization profile, which fits only the default features.
+async fn build_plain(name: &str, features: &str) -> Result<PathBuf> {
+    let mut cargo = release_build(&format!("{NODE} {features}"));
+    cargo.arg("--target-dir").arg(plain());
+    show(cargo).await?;
+    let copy = plain().join(name);
+    std::fs::copy(plain().join("release/flower"), &copy)?;
+    Ok(copy)
 }
 
-/// The path of `flower-compare`. It has its own target folder, because its compiler flags differ.
+/// The target folder of builds without the profile. Changing the flags in one would rebuild it all.
+fn plain() -> PathBuf {
+    target().join("driver")
+}
+
+/// The path of `flower-compare`.
 pub fn driver() -> PathBuf {
-    target().join("driver/release/flower-compare")
+    plain().join("release/flower-compare")
 }
 
 /// The command that builds [`driver`].
 pub fn driver_build() -> tokio::process::Command {
     let mut cargo = release_build("-p flower-compare");
-    cargo.arg("--target-dir").arg(target().join("driver"));
+    cargo.arg("--target-dir").arg(plain());
     cargo
 }
 

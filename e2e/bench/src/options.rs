@@ -66,6 +66,9 @@ pub struct Options {
     /// A flower binary built with --no-default-features, for the allocator benchmark
     #[arg(long, value_name = "PATH")]
     pub flower_system_allocator: Option<PathBuf>,
+    /// The binary to compare it with [default: --flower]
+    #[arg(long, value_name = "PATH")]
+    pub flower_mimalloc: Option<PathBuf>,
     /// The etcd binary
     #[arg(long, default_value = "etcd", value_name = "PATH")]
     pub etcd: PathBuf,

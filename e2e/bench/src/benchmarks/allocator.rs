@@ -17,6 +17,9 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
     let other =
         other.context("set --flower-system-allocator, or run `cargo e2e bench allocator`")?;
     let mut setup = flower::Setup::new(options, flower::KV)?;
+    if let Some(program) = &options.flower_mimalloc {
+        setup.program.clone_from(program);
+    }
     let mut groups = vec![("Flower, mimalloc", setup.start().await?)];
     setup.program = other;
     groups.push(("Flower, system", setup.start().await?));
