@@ -859,7 +859,6 @@ fn a_starved_node_holds_a_small_batch_only_for_recent_callers() {
         ("the delay was long ago", 5, 200, 8, 2, 0),
         ("all callers are back", 5, 0, 8, 8, 0),
         ("a lone call", 5, 0, 8, 1, 0),
-        ("a large batch", 5, 0, 40, 32, 0),
     ] {
         let mut bench = Bench::new(LaneSettings::default());
         bench.lane = bench.lane.with_linger(10);

@@ -25,8 +25,8 @@ export const keep = mutation({ args: { text: t.text(8000), serial: t.int() } }, 
 });
 "#;
 
-/// Of one text, bytes.
-const TEXT: usize = 6_000;
+/// Bytes of one text. A batch of four must stay below the 16 KiB that [`bounds::log`] allows an entry.
+const TEXT: usize = 3_500;
 
 fn keeps_within_bounds(seed: u64) -> Result<(), String> {
     let limits = NodeLimits {
@@ -46,7 +46,7 @@ fn keeps_within_bounds(seed: u64) -> Result<(), String> {
         deployed.expect("an application with texts is deployed");
     });
     for writer in 0..4 {
-        let serials = writer * 200 + 1..=writer * 200 + 200;
+        let serials = writer * 350 + 1..=writer * 350 + 350;
         stage.begin_calling("keep", serials, |serial| {
             let text = format!("{serial}{}", "x".repeat(TEXT));
             json!({ "text": text, "serial": serial })
