@@ -20,7 +20,7 @@ use flower_api::{PartitionId, partitions::check_name};
 use serde::{Deserialize, Serialize};
 
 pub use command::{Change, Command, Floor, execute};
-pub use keys::owner_of;
+pub use keys::{metadata_owner, owner_of};
 pub use records::{Cursor, Records};
 pub use rollout::{is_outdated, shared_bundles};
 

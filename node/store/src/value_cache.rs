@@ -1,6 +1,8 @@
-//! Values by (space, key), bounded in bytes. Each entry knows the position from which on it
-//! holds; a view uses it only when the view is not older. A write removes the entry and leaves
-//! a stamp, so that a reader of an older view cannot put the old value back afterwards.
+//! A cache of values by space and key, bounded in bytes. An entry is valid from the view that
+//! stored it onward. A write removes the entry and leaves a stamp, so that a reader of an older
+//! view cannot put the old value back.
+
+mod metadata;
 
 use std::{
     hash::{BuildHasherDefault, Hash, Hasher},
@@ -8,7 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_engine::Space;
+use flower_engine::{Space, partition::metadata_owner};
 use parking_lot::Mutex;
 use quick_cache::{
     Equivalent, OptionsBuilder, Weighter,
@@ -96,18 +98,20 @@ impl ValueCache {
 
     /// The result of a lookup in the view `seq`, if it is cached.
     pub(crate) fn get(&self, space: Space, key: &[u8], seq: u64) -> Option<Option<Bytes>> {
-        let found = self
-            .entries
-            .as_ref()?
-            .get(&KeyRef { space, key })
-            .filter(|held| held.from <= seq);
+        let entry = KeyRef::of(space, key);
+        let held = self.entries.as_ref()?.get(&entry);
+        let held = held.filter(|held| held.from <= seq);
+        let found = held.and_then(|held| match entry.space {
+            Some(_) => Some(held.value),
+            None => metadata::get(held.value?, space, key),
+        });
         let counter = if found.is_some() {
             &self.hits
         } else {
             &self.misses
         };
         counter.fetch_add(1, Ordering::Relaxed);
-        found.map(|held| held.value)
+        found
     }
 
     /// Caches a lookup in the view `seq`, unless the key was written since. Absence is cached only
@@ -117,18 +121,29 @@ impl ValueCache {
         let Some(entries) = self.entries.as_ref().filter(|_| wanted) else {
             return;
         };
-        let (stripe, slot) = self.slot(space, key);
+        let entry = KeyRef::of(space, key);
+        let (stripe, slot) = self.slot(&entry);
         let stamps = stripe.lock();
         if stamps[slot] > seq {
             return;
         }
-        let key = CacheKey {
-            space,
-            key: Bytes::copy_from_slice(key),
-        };
-        let held = Held {
+        let mut held = Held {
             value: value.cloned(),
             from: seq,
+        };
+        if entry.space.is_none() {
+            // None of the partition's metadata was written after either view.
+            let before = entries.peek(&entry);
+            held.from = before.as_ref().map_or(seq, |before| before.from.min(seq));
+            let packed = before.and_then(|before| before.value).unwrap_or_default();
+            held.value = metadata::with(&packed, space, key, value.map(|value| &value[..]));
+            if held.value.is_none() {
+                return;
+            }
+        }
+        let key = CacheKey {
+            space: entry.space,
+            key: Bytes::copy_from_slice(entry.key),
         };
         entries.insert(key, held);
     }
@@ -139,14 +154,15 @@ impl ValueCache {
         let Some(entries) = self.entries.as_ref().filter(|_| self.keeps(space)) else {
             return;
         };
-        let (stripe, slot) = self.slot(space, key);
+        let entry = KeyRef::of(space, key);
+        let (stripe, slot) = self.slot(&entry);
         let mut stamps = stripe.lock();
         stamps[slot] = seq;
-        entries.remove(&KeyRef { space, key });
+        entries.remove(&entry);
     }
 
-    fn slot(&self, space: Space, key: &[u8]) -> (&Mutex<[u64; SLOTS]>, usize) {
-        let hash = xxh3_64_with_seed(key, space as u64) as usize;
+    fn slot(&self, entry: &KeyRef<'_>) -> (&Mutex<[u64; SLOTS]>, usize) {
+        let hash = entry.digest() as usize;
         (&self.stamps[hash % STRIPES], hash / STRIPES % SLOTS)
     }
 
@@ -162,26 +178,41 @@ impl ValueCache {
 
 #[derive(Clone, PartialEq, Eq)]
 struct CacheKey {
-    space: Space,
+    space: Option<Space>,
     key: Bytes,
 }
 
+/// The key of a cache entry. Without a space, it names the partition whose metadata the entry holds.
 struct KeyRef<'a> {
-    space: Space,
+    space: Option<Space>,
     key: &'a [u8],
+}
+
+impl<'a> KeyRef<'a> {
+    fn of(space: Space, key: &'a [u8]) -> Self {
+        let owner = metadata_owner(space, key);
+        Self {
+            space: owner.is_none().then_some(space),
+            key: owner.unwrap_or(key),
+        }
+    }
+
+    /// Has no random seed, so that simulations repeat.
+    fn digest(&self) -> u64 {
+        xxh3_64_with_seed(self.key, self.space.map_or(u64::MAX, |space| space as u64))
+    }
 }
 
 impl Hash for CacheKey {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u8(self.space as u8);
-        state.write(&self.key);
+        let (space, key) = (self.space, &self.key[..]);
+        KeyRef { space, key }.hash(state);
     }
 }
 
 impl Hash for KeyRef<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u8(self.space as u8);
-        state.write(self.key);
+        state.write_u64(self.digest());
     }
 }
 
@@ -206,13 +237,16 @@ impl Weighter<CacheKey, Held> for Weight {
     }
 }
 
-/// A hasher without a random seed.
+/// Passes a key's digest through.
 #[derive(Default)]
 struct Xxh3Hasher(u64);
 
 impl Hasher for Xxh3Hasher {
     fn finish(&self) -> u64 {
         self.0
+    }
+    fn write_u64(&mut self, digest: u64) {
+        self.0 = digest;
     }
     fn write(&mut self, bytes: &[u8]) {
         self.0 = xxh3_64_with_seed(bytes, self.0);
@@ -256,6 +290,34 @@ mod tests {
         assert_eq!(cache.get(Space::Data, K, 6), None);
         cache.written(Space::Meta, K, 7);
         assert_eq!(cache.get(Space::Meta, K, 7), None);
+    }
+
+    #[test]
+    fn a_write_to_a_partitions_metadata_evicts_all_of_it_and_no_other() {
+        let cache = ValueCache::new(1 << 20);
+        let keys: [(Space, &[u8]); 4] = [
+            (Space::Meta, b"/a\0active"),
+            (Space::Deploy, b"/a\0hash"),
+            (Space::Meta, b"#t\0a"),
+            (Space::Meta, b"/ab\0active"),
+        ];
+        let put = |seq| {
+            for (space, key) in keys {
+                cache.put(space, key, Some(&Bytes::from_static(key)), seq);
+            }
+        };
+        let cached = |seq| keys.map(|(space, key)| cache.get(space, key, seq).flatten());
+        let all = keys.map(|(_, key)| Some(Bytes::from_static(key)));
+        put(5);
+        assert_eq!((cached(5), cache.stats().values), (all.clone(), 2));
+        assert_eq!(cached(4), [None, None, None, None]);
+
+        cache.written(Space::Meta, b"#t\0a", 7);
+        put(6);
+        assert_eq!(cached(7), [None, None, None, all[3].clone()]);
+        put(7);
+        assert_eq!(cached(7), all);
+        assert_eq!(cached(6), [None, None, None, all[3].clone()]);
     }
 
     #[test]

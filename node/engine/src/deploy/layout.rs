@@ -20,10 +20,9 @@ pub(super) const FORMAT: u8 = 2;
 pub struct Layout(pub(super) Bytes);
 
 #[derive(Serialize, Deserialize)]
-#[serde(bound(deserialize = "S: Deserialize<'de> + Ord"))]
-struct Names<S = String> {
-    #[serde(default = "BTreeMap::new")]
-    index_names: BTreeMap<S, S>,
+struct Names {
+    #[serde(default)]
+    index_names: BTreeMap<String, String>,
     #[serde(default)]
     generation: Generation,
 }
@@ -53,22 +52,32 @@ impl Layout {
     /// # Errors
     /// If the record is corrupt.
     pub fn apply(&self, deployment: &mut Deployment) -> Result<(), ViewError> {
-        // Workers switch between tenants on every call. Those have the same indexes, so the names
-        // can be overwritten in place.
-        if let Ok((revision, names)) = decode::<&str>(&self.0)
-            && deployment.index_names.keys().eq(names.index_names.keys())
-        {
-            let stored = deployment.index_names.values_mut();
-            for (old, new) in stored.zip(names.index_names.into_values()) {
-                new.clone_into(old);
-            }
-            (deployment.revision, deployment.generation) = (revision, names.generation);
+        if self.overwrite(deployment).is_some() {
             return Ok(());
         }
         let (revision, names) = decode(&self.0)?;
         deployment.index_names = names.index_names;
         (deployment.revision, deployment.generation) = (revision, names.generation);
         Ok(())
+    }
+
+    /// The fast path of [`Self::apply`]. Workers switch between tenants on every call, and those
+    /// nearly always have the same indexes, so it expects exactly what [`Self::encode`] writes.
+    fn overwrite(&self, deployment: &mut Deployment) -> Option<()> {
+        let (revision, json) = self.0.split_first_chunk()?;
+        let json = str::from_utf8(json.strip_prefix(&[FORMAT])?).ok()?;
+        let mut rest = json.strip_prefix(r#"{"index_names":{"#)?;
+        for (index, stored) in &mut deployment.index_names {
+            rest = rest.strip_prefix(',').unwrap_or(rest).strip_prefix('"')?;
+            rest = rest.strip_prefix(index.as_str())?.strip_prefix(r#"":""#)?;
+            let (name, after) = rest.split_at(rest.bytes().position(|b| b == b'"' || b == b'\\')?);
+            name.clone_into(stored);
+            rest = after.strip_prefix('"')?;
+        }
+        let generation = rest.strip_prefix(r#"},"generation":"#)?.strip_suffix('}')?;
+        deployment.generation = Generation(generation.parse().ok()?);
+        deployment.revision = Revision(u64::from_be_bytes(*revision));
+        Some(())
     }
 
     /// Like [`Self::apply`], for a deployment that has the layout `current`.
@@ -97,9 +106,7 @@ impl Layout {
 }
 
 /// Reads a deployment record of either format.
-fn decode<'a, S: Deserialize<'a> + Ord>(
-    value: &'a [u8],
-) -> Result<(Revision, Names<S>), ViewError> {
+fn decode(value: &[u8]) -> Result<(Revision, Names), ViewError> {
     let Some((revision, [_format, json @ ..])) = value.split_first_chunk() else {
         return Err(record::damaged("a deployment record", "it is truncated"));
     };
@@ -162,6 +169,9 @@ mod tests {
         for (from, to) in (0..15).flat_map(|from| (0..15).map(move |to| (from, to))) {
             let (mut switched, wanted) = (deployment(from), Layout::of(&deployment(to)));
             let current = Layout::of(&switched);
+            if from / 3 == to / 3 && to < 12 {
+                assert!(wanted.overwrite(&mut deployment(from)).is_some());
+            }
             wanted.replace(&current, &mut switched).unwrap();
             assert_eq!(Layout::of(&switched), wanted, "{from} to {to}");
         }

@@ -10,7 +10,10 @@ use flower_api::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{Floor, Partition};
+use super::{
+    Floor, Partition,
+    keys::{Key, join},
+};
 use crate::{Direction, PatchBuilder, Space, View, ViewError, data::codec};
 
 const FORMAT: u8 = 1;
@@ -19,6 +22,8 @@ const FORMAT: u8 = 1;
 pub const CONFIG: &[u8] = b"#config";
 /// Key of the number of partitions that this group holds.
 pub(super) const COUNT: &[u8] = b"#count";
+/// Prefix of the keys of [`List::Tenancies`].
+pub(super) const TENANCIES: &[u8] = b"#t";
 
 /// The cluster-wide settings that group 0 distributes. Absent until partitions or groups are used.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -142,9 +147,9 @@ pub enum List<'a> {
 }
 
 impl List<'_> {
-    fn key(self, name: &str) -> Vec<u8> {
+    fn key(self, name: &str) -> Key {
         let (tag, argument): (&[u8], &[u8]) = match self {
-            Self::Tenancies => (b"#t", b""),
+            Self::Tenancies => (TENANCIES, b""),
             Self::Reservations => (b"#r", b""),
             Self::Outdated => (b"#o", b""),
             Self::Backfilling => (b"#b", b""),
@@ -156,13 +161,13 @@ impl List<'_> {
             Self::Abandoned(group) => (b"#a", &group.0.to_be_bytes()),
             Self::Users(hash) => (b"#u", hash),
         };
-        [tag, argument, b"\0", name.as_bytes()].concat()
+        join([tag, argument, b"\0", name.as_bytes()])
     }
 
     pub(super) fn set(self, patch: &mut PatchBuilder, partition: &Partition, member: bool) {
         match member {
             true => self.put(patch, partition, &()),
-            false => patch.delete(Space::Meta, self.key(partition.name())),
+            false => patch.delete(Space::Meta, self.key(partition.name()).into_vec()),
         }
     }
 
@@ -172,7 +177,11 @@ impl List<'_> {
         partition: &Partition,
         value: &impl Serialize,
     ) {
-        patch.put(Space::Meta, self.key(partition.name()), encode(value));
+        patch.put(
+            Space::Meta,
+            self.key(partition.name()).into_vec(),
+            encode(value),
+        );
     }
 
     /// The value of a member.

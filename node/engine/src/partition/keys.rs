@@ -3,11 +3,13 @@
 //! In the data spaces, the leading `_\0` becomes `NAME\0`. Metadata and deployment keys have no
 //! such prefix, so named partitions put `/NAME\0` before them. The keys of `_` do not change.
 
-use std::borrow::Cow;
-
 use bytes::Bytes;
+use smallvec::SmallVec;
 
-use super::{Partition, catalog::List};
+use super::{
+    Partition,
+    catalog::{List, TENANCIES},
+};
 use crate::{
     Patch, PatchBuilder, ReadSet, Space, View, ViewError, Write,
     data::key::meta,
@@ -44,57 +46,87 @@ pub fn owner_of(space: Space, key: &[u8]) -> Option<(&str, &[u8])> {
     Some((str::from_utf8(&key[..end]).ok()?, &key[end + 1..]))
 }
 
+/// The name of the partition that a stored metadata key describes, including its tenancy record.
+pub fn metadata_owner(space: Space, key: &[u8]) -> Option<&[u8]> {
+    match key.strip_prefix(b"/") {
+        _ if !is_metadata(space) => None,
+        Some(rest) => rest.split(|byte| *byte == 0).next(),
+        None => key.strip_prefix(TENANCIES)?.strip_prefix(b"\0"),
+    }
+}
+
+/// A temporary key. Most fit on the stack.
+pub(super) type Key = SmallVec<[u8; INLINE]>;
+const INLINE: usize = 96;
+
+#[inline]
+pub(super) fn join<const N: usize>(parts: [&[u8]; N]) -> Key {
+    let (mut inline, mut length) = ([0_u8; INLINE], 0);
+    for part in parts {
+        let Some(room) = inline.get_mut(length..length + part.len()) else {
+            return parts.concat().into();
+        };
+        room.copy_from_slice(part);
+        length += part.len();
+    }
+    Key::from_buf_and_len(inline, length)
+}
+
 impl Partition {
     /// A stored key of a named partition; the inverse of [`owner_of`].
     pub(super) fn prefixed(&self, space: Space, rest: &[u8]) -> Vec<u8> {
-        let slash: &[u8] = if is_metadata(space) { b"/" } else { b"" };
-        [slash, self.name().as_bytes(), b"\0", rest].concat()
+        self.joined(space, b"\0", rest).into_vec()
+    }
+
+    #[inline]
+    fn joined(&self, space: Space, separator: &[u8; 1], rest: &[u8]) -> Key {
+        let name = self.name().as_bytes();
+        match is_metadata(space) {
+            true => join([b"/", name, separator, rest]),
+            false => join([name, separator, rest]),
+        }
     }
 
     /// The first stored key after this partition's.
-    pub(super) fn end(&self, space: Space) -> Cow<'static, [u8]> {
-        if self.is_root() {
-            return ROOT_END.into();
+    pub(super) fn end(&self, space: Space) -> Key {
+        match self.is_root() {
+            true => join([ROOT_END]),
+            false => self.joined(space, b"\x01", b""),
         }
-        let mut end = self.prefixed(space, b"");
-        end.pop();
-        end.push(1);
-        end.into()
     }
 
     /// Translates a range bound. Bounds outside the engine's keys become the partition's limits.
-    pub(super) fn bound<'a>(&self, space: Space, key: &'a [u8]) -> Cow<'a, [u8]> {
+    pub(super) fn bound(&self, space: Space, key: &[u8]) -> Key {
         if is_metadata(space) {
-            return self.prefixed(space, key).into();
+            return self.joined(space, b"\0", key);
         }
         match key.strip_prefix(ROOT_START) {
-            Some(_) if self.is_root() => key.into(),
-            Some(rest) => self.prefixed(space, rest).into(),
-            None if key < ROOT_START => self.name().as_bytes().to_vec().into(),
+            Some(rest) => self.joined(space, b"\0", rest),
+            None if key < ROOT_START => join([self.name().as_bytes()]),
             None => self.end(space),
         }
     }
 
-    /// The stored form of one of the engine's keys.
-    pub(super) fn key<'a>(&self, space: Space, key: &'a [u8]) -> Cow<'a, [u8]> {
+    /// The stored form of one of the engine's keys; `None` if it is stored unchanged.
+    pub(super) fn key(&self, space: Space, key: &[u8]) -> Option<Key> {
         match space {
-            _ if self.is_root() => key.into(),
-            Space::Meta if GROUP_META.contains(&key) => key.into(),
-            Space::Deploy if key.starts_with(layout::SHARED) => key.into(),
+            _ if self.is_root() => None,
+            Space::Meta if GROUP_META.contains(&key) => None,
+            Space::Deploy if key.starts_with(layout::SHARED) => None,
             // A mutation's receipt already has the right partition; an imported one has `_`.
-            Space::Receipts if !key.starts_with(ROOT_START) => key.into(),
+            Space::Receipts if !key.starts_with(ROOT_START) => None,
             Space::ReceiptsByAge => {
                 let (time, receipt) = key.split_at(key.len().min(8));
-                [time, &self.key(Space::Receipts, receipt)].concat().into()
+                Some(join([time, &self.key(Space::Receipts, receipt)?]))
             }
-            _ => self.bound(space, key),
+            _ => Some(self.bound(space, key)),
         }
     }
 
     fn key_bytes(&self, space: Space, key: &Bytes) -> Bytes {
         match self.key(space, key) {
-            Cow::Borrowed(_) => key.clone(),
-            Cow::Owned(key) => key.into(),
+            Some(stored) => Bytes::copy_from_slice(&stored),
+            None => key.clone(),
         }
     }
 
@@ -107,7 +139,7 @@ impl Partition {
             |space, key| self.key_bytes(space, key),
             |space, bound| {
                 let bound = bound.map_or_else(|| self.end(space), |key| self.bound(space, key));
-                bound.into_owned().into()
+                Bytes::copy_from_slice(&bound)
             },
         )
     }

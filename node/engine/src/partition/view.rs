@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::{
     Partition,
-    keys::{ROOT_START, is_metadata},
+    keys::{Key, ROOT_START, is_metadata},
 };
 use crate::{Direction, Space, View, ViewError};
 
@@ -38,7 +38,8 @@ impl Partition {
 
 impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
-        self.group.get(space, &self.partition.key(space, key))
+        let stored = self.partition.key(space, key);
+        self.group.get(space, stored.as_deref().unwrap_or(key))
     }
 
     fn scan(
@@ -70,7 +71,7 @@ impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
             true => (&b""[..], partition.name().len() + 2),
             false => (ROOT_START, partition.name().len() + 1),
         };
-        let mut key = Vec::with_capacity(128);
+        let mut key = Key::new();
         group.scan(space, from, to, direction, &mut |stored, value| {
             key.clear();
             key.extend_from_slice(prefix);
