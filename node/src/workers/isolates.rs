@@ -289,11 +289,10 @@ impl Isolates {
             self.kept = self.spare.take_if(|spare| spare.deployment().hash == hash);
             self.spare = previous.or(self.spare.take());
         }
-        let isolate = match self.kept.take() {
-            Some(isolate) => isolate,
-            None => self.load(stored(view, hash)?)?,
-        };
-        let isolate = self.kept.insert(isolate);
+        if self.kept.is_none() {
+            self.kept = Some(self.load(stored(view, hash)?)?);
+        }
+        let isolate = self.kept.as_mut().expect("it was just loaded");
         isolate.set_layout(layout)?;
         isolate.set_wall_clock(self.wall_ms);
         Ok(isolate)

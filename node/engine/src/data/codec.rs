@@ -43,12 +43,13 @@ fn push_text(out: &mut Vec<u8>, text: &str) {
 
 /// Appends bytes so that they sort as they do, whatever follows.
 pub fn push_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
-    for &byte in bytes {
-        if byte == 0 {
+    // With room for a row id.
+    out.reserve(bytes.len() + 2 + ID_CHARS);
+    for (at, run) in bytes.split(|byte| *byte == 0).enumerate() {
+        if at > 0 {
             out.extend_from_slice(&ESCAPED_NUL);
-        } else {
-            out.push(byte);
         }
+        out.extend_from_slice(run);
     }
     out.extend_from_slice(&[0, 0]);
 }
@@ -138,7 +139,7 @@ pub fn mint_id(revision: Revision, counter: u32) -> Option<String> {
 
 /// Whether a text has the form of a row id.
 pub fn is_id(text: &str) -> bool {
-    text.len() == ID_CHARS && text.bytes().all(|b| ALPHABET.contains(&b))
+    text.len() == ID_CHARS && text.bytes().all(|b| matches!(b, b'0'..=b'9' | b'a'..=b'v'))
 }
 
 #[cfg(test)]

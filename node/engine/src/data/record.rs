@@ -10,6 +10,7 @@ use flower_api::{
     manifest::{FieldType, Table},
     plain,
 };
+use serde::Serializer;
 use serde_json::{Map, Value, value::RawValue};
 
 use super::{
@@ -23,8 +24,17 @@ pub(crate) type Row = Map<String, Value>;
 
 /// What begins the keys of all rows of a table.
 pub(crate) fn table_prefix(table: &str) -> Vec<u8> {
-    let parts: [&[u8]; 4] = [PartitionId::ROOT.as_bytes(), b"\0", table.as_bytes(), b"\0"];
-    parts.concat()
+    prefix([PartitionId::ROOT, table])
+}
+
+fn prefix<const N: usize>(names: [&str; N]) -> Vec<u8> {
+    // With room for the rest of a typical key.
+    let mut key = Vec::with_capacity(64);
+    for name in names {
+        key.extend_from_slice(name.as_bytes());
+        key.push(0);
+    }
+    key
 }
 
 /// The key of a row.
@@ -48,13 +58,7 @@ pub(crate) fn id_of_index_key(key: &[u8]) -> Option<&str> {
 
 /// What begins the keys of all entries of an index, `physical` being its stored name.
 pub(crate) fn index_prefix(table: &str, physical: &str) -> Vec<u8> {
-    // With room for the rest of a typical key.
-    let mut key = Vec::with_capacity(64);
-    for part in [PartitionId::ROOT, table, physical] {
-        key.extend_from_slice(part.as_bytes());
-        key.push(0);
-    }
-    key
+    prefix([PartitionId::ROOT, table, physical])
 }
 
 /// No key of an index entry is longer: that of an index with a revision in its stored name.
@@ -108,6 +112,14 @@ pub(crate) fn with_id(id: &str, body: &str) -> String {
     let rest = body.strip_prefix('{').unwrap_or(body);
     let comma = if rest == "}" { "" } else { "," };
     ["{\"id\":\"", id, "\"", comma, rest].concat()
+}
+
+/// The JSON of an object with these fields.
+pub(crate) fn object_json<'a>(fields: impl Iterator<Item = (&'a str, Value)>) -> String {
+    let mut json = Vec::with_capacity(96);
+    // Neither can fail: the names are strings, and the writer is a vector.
+    let _ = serde_json::Serializer::new(&mut json).collect_map(fields);
+    String::from_utf8(json).unwrap_or_default()
 }
 
 /// Adds the defaults of fields that were declared after the row was last written.

@@ -193,12 +193,20 @@ impl PatchBuilder {
     }
     /// What has been collected for `key`.
     pub fn get(&self, space: Space, key: &[u8]) -> Option<Option<&Bytes>> {
-        if self.is_empty() {
+        if !self.may_write(space) {
             return None;
         }
         self.writes
             .get(&(space, Bytes::copy_from_slice(key)))
             .map(Option::as_ref)
+    }
+    /// False if `space` lies outside the written ones. It saves copying a key for the lookup.
+    fn may_write(&self, space: Space) -> bool {
+        let ends = self
+            .writes
+            .first_key_value()
+            .zip(self.writes.last_key_value());
+        ends.is_some_and(|((first, _), (last, _))| (first.0..=last.0).contains(&space))
     }
     /// The collected writes of a key range, in order.
     pub fn range(
@@ -207,7 +215,7 @@ impl PatchBuilder {
         from: Bound<&[u8]>,
         to: Bound<&[u8]>,
     ) -> btree_map::Range<'_, (Space, Bytes), Option<Bytes>> {
-        if self.is_empty() {
+        if !self.may_write(space) {
             return btree_map::Range::default();
         }
         self.writes.range(bounds(space, from, to))

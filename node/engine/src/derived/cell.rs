@@ -38,7 +38,7 @@ impl Generation {
     pub(crate) fn named(self, name: &str) -> String {
         match self.0 {
             0 => name.to_owned(),
-            n => format!("{name}.{n}"),
+            n => [name, ".", itoa::Buffer::new().format(n)].concat(),
         }
     }
 
@@ -59,7 +59,9 @@ impl Generation {
     pub(crate) fn readers(self) -> Vec<u8> {
         let mut key = partition();
         if self.0 > 0 {
-            key.extend_from_slice(format!("g{}\0", self.0).as_bytes());
+            key.push(b'g');
+            key.extend_from_slice(itoa::Buffer::new().format(self.0).as_bytes());
+            key.push(0);
         }
         key
     }
@@ -165,25 +167,28 @@ impl CellId {
 
     /// The encoded fields of its key.
     pub fn key(&self) -> &[u8] {
-        self.0.get(self.name().len() + 1..).unwrap_or_default()
+        let nul = self.0.iter().position(|b| *b == 0);
+        nul.map_or(&[], |nul| &self.0[nul + 1..])
     }
 
-    /// Its key as an object in declared order.
-    pub fn key_object(&self, declared: &Derived) -> Map<String, Value> {
-        let mut object = Map::new();
+    /// The fields of its key, in declared order.
+    fn key_fields<'a>(&'a self, declared: &'a Derived) -> impl Iterator<Item = (&'a str, Value)> {
         let mut rest = self.key();
-        for (field, _) in &declared.key {
-            let Some((value, after)) = codec::pop(rest) else {
-                break;
-            };
-            object.insert(field.clone(), value);
-            rest = after;
-        }
-        object
+        declared.key.iter().map_while(move |(field, _)| {
+            let value;
+            (value, rest) = codec::pop(rest)?;
+            Some((field.as_str(), value))
+        })
+    }
+
+    /// Its key as an object.
+    pub fn key_object(&self, declared: &Derived) -> Map<String, Value> {
+        let fields = self.key_fields(declared);
+        fields.map(|(field, value)| (field.into(), value)).collect()
     }
 
     pub fn key_json(&self, declared: &Derived) -> String {
-        Value::Object(self.key_object(declared)).to_string()
+        record::object_json(self.key_fields(declared))
     }
 
     /// For people: `total({"order":"…"})`.
@@ -217,7 +222,11 @@ impl fmt::Debug for CellId {
 
 /// What begins all keys of a partition.
 pub(crate) fn partition() -> Vec<u8> {
-    [PartitionId::ROOT.as_bytes(), b"\0"].concat()
+    // With room for the rest of a typical key.
+    let mut key = Vec::with_capacity(64);
+    key.extend_from_slice(PartitionId::ROOT.as_bytes());
+    key.push(0);
+    key
 }
 
 /// What an evaluation ended with, as JSON: a value, or an error.

@@ -342,6 +342,9 @@ impl Transaction {
 
     /// Writes and removes the reader records by which `id`'s dependencies change.
     pub(super) fn relink(&mut self, id: &CellId, old: &[Bytes], new: &[Bytes]) -> Result<()> {
+        if old == new {
+            return Ok(());
+        }
         let (before, after): (BTreeSet<&Bytes>, BTreeSet<&Bytes>) =
             (old.iter().collect(), new.iter().collect());
         let of = self.deployment.generation;

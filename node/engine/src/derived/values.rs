@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flower_api::{limits, manifest::Derived, plain};
-use serde_json::{Map, Value};
 
 use super::cell::{CellId, Generation, Outcome};
 use crate::{
@@ -24,13 +23,14 @@ pub(super) fn entry_key(
     outcome: &Outcome,
 ) -> std::result::Result<Vec<u8>, String> {
     let name = id.name();
-    let mut key = record::index_prefix(name, &of.named(index));
+    let physical = of.named(index);
+    let mut key = record::index_prefix(name, &physical);
     let value = plain::value(&outcome.json).map_err(|e| e.to_string())?;
     if !codec::push(&mut key, &value) {
         return Err(format!("{name}: its value is not sortable"));
     }
     key.extend_from_slice(id.key());
-    let bytes = record::counted_bytes(&key, &of.named(index));
+    let bytes = record::counted_bytes(&key, &physical);
     let most = limits::KEY_BYTES;
     if bytes > most {
         return Err(format!(
@@ -44,17 +44,18 @@ pub(super) fn entry_key(
 /// a key of another form.
 pub(crate) fn row_of_entry(declared: &Derived, suffix: &[u8]) -> Option<String> {
     let (value, mut rest) = codec::pop(suffix)?;
-    let mut row = Map::new();
+    let mut row = Vec::with_capacity(declared.key.len() + 1);
     for (field, _) in &declared.key {
         let (part, after) = codec::pop(rest)?;
-        row.insert(field.clone(), part);
+        row.push((field.as_str(), part));
         rest = after;
     }
-    if !rest.is_empty() {
-        return None;
+    match row.iter_mut().find(|(field, _)| *field == "value") {
+        Some((_, shadowed)) => *shadowed = value,
+        None => row.push(("value", value)),
     }
-    row.insert("value".into(), value);
-    Some(Value::Object(row).to_string())
+    rest.is_empty()
+        .then(|| record::object_json(row.into_iter()))
 }
 
 impl Transaction {

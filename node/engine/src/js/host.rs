@@ -1,10 +1,10 @@
 //! Host functions, which act on the running call's transaction. They exchange strings and numbers,
-//! except that single rows may be returned as objects. Only those that evaluate derived values
+//! except that small values are passed decoded. Only those that evaluate derived values
 //! call back into JavaScript.
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use rquickjs::{Ctx, Error, Exception, Function, Object, object::Property};
+use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, object::Property};
 
 use crate::{
     LogScope,
@@ -16,7 +16,12 @@ use crate::{
     },
 };
 
-use super::{callee, calls::UNIQUE_ERROR, meter::Meter, row::Row};
+use super::{
+    callee,
+    calls::UNIQUE_ERROR,
+    meter::Meter,
+    row::{Row, frozen},
+};
 
 /// Lines that one call may log.
 const MOST_LINES: u32 = 100;
@@ -210,7 +215,8 @@ fn ranges<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Er
         }
     );
     acts!(host, ctx, slot, "next", |db, cursor: f64, most: f64| {
-        db.next(cursor as usize, limit(most).unwrap_or(0))
+        let rows = db.next_rows(cursor as usize, limit(most).unwrap_or(0))?;
+        Ok(rows.into_iter().map(Row).collect::<Vec<_>>())
     });
     acts!(host, ctx, slot, "close", |db, cursor: f64| {
         db.close(cursor as usize)
@@ -292,11 +298,14 @@ fn derived<'js>(
     let cell = move |ctx: Ctx<'js>, derive: Function<'js>, name: String, key: String| {
         let read = |db: &mut Transaction| db.cell(&name, &key);
         let (letter, text) = match evaluated(&ctx, &of, &gauge, &derive, read)? {
-            Step::Value(json) => ('v', json),
+            Step::Value(json) => match frozen(&ctx, &json) {
+                Some(value) => return Ok(value),
+                None => ('v', json),
+            },
             Step::Throw(json) => ('t', json),
             _ => ('u', String::new()),
         };
-        Ok::<_, Error>(format!("{letter}{text}"))
+        format!("{letter}{text}").into_js(&ctx)
     };
     host.set("cell", Function::new(ctx.clone(), cell)?)?;
     let (of, gauge) = (Rc::clone(slot), Rc::clone(meter));
@@ -342,10 +351,14 @@ fn evaluate<'js>(
     slot: &Slot,
     meter: &Meter,
     derive: &Function<'js>,
-    cell: (String, String),
+    (name, key): (String, String),
 ) -> Result<bool, Error> {
     meter.enter();
-    let run = || meter.promises.track(ctx, || derive.call::<_, String>(cell));
+    let run = || {
+        meter
+            .promises
+            .track(ctx, || derive.call::<_, String>((name, Row(key))))
+    };
     let (answer, unfinished) = meter.stack.afresh(ctx, run);
     let outcome = if meter.forgive() {
         "g".to_owned()

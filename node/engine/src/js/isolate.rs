@@ -303,7 +303,7 @@ impl Isolate {
         transaction: Transaction,
         deadline: &Deadline,
         act: impl FnOnce(&Engine) -> Outcome,
-    ) -> (Outcome, Option<Running>) {
+    ) -> (Outcome, Option<Box<Running>>) {
         let limits = transaction.limits;
         *self.slot.borrow_mut() = Some(Box::new(Running {
             transaction,
@@ -314,7 +314,7 @@ impl Isolate {
         self.meter.begin(&limits, deadline);
         self.calls += 1;
         let outcome = act(&self.engine);
-        let running = self.slot.borrow_mut().take().map(|running| *running);
+        let running = self.slot.borrow_mut().take();
         self.spent |= self.meter.stopped().is_some()
             || matches!(outcome, Outcome::Broken(_))
             || self.engine.has_jobs();
@@ -364,7 +364,7 @@ impl Isolate {
         name: &str,
         function: &flower_api::manifest::Function,
         outcome: Outcome,
-        running: Running,
+        running: Box<Running>,
     ) -> Result<(String, PatchBuilder), Failure> {
         self.ended(&running)?;
         let result = calls::result(name, function, outcome, running.bad_cursor, &self.limits)?;

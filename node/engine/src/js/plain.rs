@@ -1,9 +1,9 @@
 //! A fast JSON encoder for small, plain data, which is nearly everything that leaves a handler.
 //! It runs no JavaScript, and leaves all other values to the checks in `json.js`.
 
-use std::{io::Write, mem::MaybeUninit, ptr};
+use std::{ffi::c_char, mem::MaybeUninit, ptr};
 
-use rquickjs::{Ctx, Error, Function, Object, Value, atom::PredefinedAtom, qjs};
+use rquickjs::{Ctx, Error, Function, IntoJs, Object, Value, atom::PredefinedAtom, qjs};
 
 /// The limits of the encoder: values, nesting depth and output size.
 const MAX_VALUES: usize = 128;
@@ -14,155 +14,174 @@ const MAX_INTEGER: f64 = (1u64 << 53) as f64;
 
 /// `encodePlain(value)`: the result of `JSON.stringify`, or `undefined` if this path does not apply.
 pub(super) fn encoder<'js>(ctx: &Ctx<'js>) -> Result<Function<'js>, Error> {
-    let plain = kind(&Object::new(ctx.clone())?);
+    let sample = Object::new(ctx.clone())?;
+    // SAFETY: the context and the object are live, and the object is no proxy.
+    let plain = unsafe { kind(ctx.as_raw().as_ptr(), sample.as_raw()) };
     Function::new(ctx.clone(), move |value: Value<'js>| {
+        let ctx = value.ctx();
         let mut encoder = Encoder {
+            ctx: ctx.as_raw().as_ptr(),
             plain,
             values: 0,
             out: Vec::with_capacity(256),
         };
-        if encoder.value(&value, 0).is_none() {
+        // SAFETY: the value is live, and belongs to the encoder's context.
+        if unsafe { encoder.value(value.as_raw(), 0) }.is_none() {
             // A failed allocation has already stopped the call through the meter.
-            value.ctx().catch();
-            return None;
+            ctx.catch();
+            return Ok(Value::new_undefined(ctx.clone()));
         }
-        String::from_utf8(encoder.out).ok()
+        // An unpaired surrogate is not valid UTF-8.
+        str::from_utf8(&encoder.out).ok().into_js(ctx)
     })
 }
 
 /// An object's class and the address of its prototype.
 type Kind = (qjs::JSClassID, Option<usize>);
 
-fn class(object: &Object<'_>) -> qjs::JSClassID {
-    // SAFETY: the object is live.
-    unsafe { qjs::JS_GetClassID(object.as_raw()) }
+/// # Safety
+/// `object` is a live object of `ctx`. It must not be a proxy, whose trap would run.
+unsafe fn kind(ctx: *mut qjs::JSContext, object: qjs::JSValue) -> Kind {
+    // SAFETY: the prototype is an owned value, and its address is only compared.
+    unsafe {
+        let prototype = qjs::JS_GetPrototype(ctx, object);
+        let address = qjs::JS_IsObject(prototype).then(|| qjs::JS_VALUE_GET_PTR(prototype).addr());
+        qjs::JS_FreeValue(ctx, prototype);
+        (qjs::JS_GetClassID(object), address)
+    }
 }
 
-/// Must not be called on a proxy, whose trap would run.
-fn kind(object: &Object<'_>) -> Kind {
-    // SAFETY: the prototype is a live object, and its address is only compared.
-    let address =
-        |prototype: Object<'_>| unsafe { qjs::JS_VALUE_GET_PTR(prototype.as_raw()) as usize };
-    (class(object), object.get_prototype().map(address))
-}
-
+/// Works on raw values, because the reference counting of the safe wrappers doubles the cost.
+/// Every `unsafe` method requires its value or atom to be live in `ctx`, and only borrows it.
 struct Encoder {
+    ctx: *mut qjs::JSContext,
     plain: Kind,
     values: usize,
     out: Vec<u8>,
 }
 
 impl Encoder {
-    fn value(&mut self, value: &Value<'_>, depth: usize) -> Option<()> {
+    unsafe fn value(&mut self, value: qjs::JSValue, depth: usize) -> Option<()> {
         self.values += 1;
         if self.values > MAX_VALUES || depth > MAX_DEPTH {
-            None
-        } else if let Some(number) = value.as_number() {
-            let whole =
-                (number.fract() == 0.0 && number.abs() <= MAX_INTEGER).then_some(number as i64)?;
-            serde_json::to_writer(&mut self.out, &whole).ok()
-        } else if value.is_string() {
-            self.string(value)
-        } else if value.is_null() || value.is_bool() {
-            serde_json::to_writer(&mut self.out, &value.as_bool()).ok()
-        } else if class(value.as_object()?) == self.plain.0
-            && kind(value.as_object()?) == self.plain
-        {
-            self.object(value, depth)
-        } else {
-            self.array(value.as_array()?, depth)
-        }
-    }
-
-    /// Fails for an unpaired surrogate.
-    fn string(&mut self, value: &Value<'_>) -> Option<()> {
-        let text = value.as_string()?.clone();
-        (self.out.len() + length(value)? <= MAX_BYTES).then_some(())?;
-        let text = text.to_cstring().ok()?;
-        // SAFETY: the C string has this many bytes and outlives the slice.
-        let bytes = unsafe { std::slice::from_raw_parts(text.as_ptr().cast(), text.len()) };
-        serde_json::to_writer(&mut self.out, str::from_utf8(bytes).ok()?).ok()
-    }
-
-    fn array(&mut self, array: &Object<'_>, depth: usize) -> Option<()> {
-        let length = length(array).filter(|length| *length < MAX_VALUES)?;
-        (!array.contains_key(PredefinedAtom::ToJSON).ok()?).then_some(())?;
-        self.out.push(b'[');
-        for index in 0..length as u32 {
-            // SAFETY: the context is live, and the atom of a small integer needs no freeing.
-            let atom = unsafe { qjs::JS_NewAtomUInt32(array.ctx().as_raw().as_ptr(), index) };
-            self.value(&data_property(array, atom)?, depth + 1)?;
-            self.out.push(b',');
-        }
-        self.close(b"]")
-    }
-
-    fn object(&mut self, object: &Value<'_>, depth: usize) -> Option<()> {
-        let ctx = object.ctx().as_raw().as_ptr();
-        let (mut names, mut count) = (ptr::null_mut(), 0);
-        // SAFETY: the object is live, and both outputs are valid for writes.
-        if unsafe {
-            qjs::JS_GetOwnPropertyNames(
-                ctx,
-                &mut names,
-                &mut count,
-                object.as_raw(),
-                qjs::JS_GPN_STRING_MASK as _,
-            )
-        } < 0
-        {
             return None;
         }
-        self.out.push(b'{');
-        let written = (0..count as usize).try_for_each(|at| {
-            // SAFETY: `names` has `count` live atoms, and `JS_AtomToString` returns an owned value.
-            let (atom, name) = unsafe {
-                let atom = (*names.add(at)).atom;
-                (
-                    atom,
-                    Value::from_raw(object.ctx().clone(), qjs::JS_AtomToString(ctx, atom)),
-                )
-            };
-            self.string(&name)?;
-            self.out.push(b':');
-            self.value(&data_property(object, atom)?, depth + 1)?;
-            self.out.write_all(b",").ok()
-        });
-        // SAFETY: the table came from `JS_GetOwnPropertyNames` and is not used again.
-        unsafe { qjs::JS_FreePropertyEnum(ctx, names, count) };
-        written.and_then(|()| self.close(b"}"))
+        // SAFETY: the value is live, and each accessor matches the type that was just checked.
+        unsafe {
+            if qjs::JS_IsInt(value) {
+                serde_json::to_writer(&mut self.out, &qjs::JS_VALUE_GET_INT(value)).ok()
+            } else if qjs::JS_IsNumber(value) {
+                let number = qjs::JS_VALUE_GET_FLOAT64(value);
+                (number.fract() == 0.0 && number.abs() <= MAX_INTEGER).then_some(())?;
+                serde_json::to_writer(&mut self.out, &(number as i64)).ok()
+            } else if qjs::JS_IsString(value) {
+                let mut length = 0;
+                let text = qjs::JS_ToCStringLen2(self.ctx, &mut length, value, false);
+                self.string(text, length as usize)
+            } else if qjs::JS_IsNull(value) || qjs::JS_IsBool(value) {
+                let known = qjs::JS_IsBool(value).then(|| qjs::JS_VALUE_GET_BOOL(value));
+                serde_json::to_writer(&mut self.out, &known).ok()
+            } else if qjs::JS_IsArray(value) {
+                self.array(value, depth)
+            } else if qjs::JS_IsObject(value)
+                && qjs::JS_GetClassID(value) == self.plain.0
+                && kind(self.ctx, value) == self.plain
+            {
+                self.object(value, depth)
+            } else {
+                None
+            }
+        }
     }
 
-    fn close(&mut self, bracket: &[u8]) -> Option<()> {
+    /// Writes and frees a C string of QuickJS, which is null if memory ran out.
+    unsafe fn string(&mut self, text: *const c_char, length: usize) -> Option<()> {
+        (!text.is_null()).then_some(())?;
+        // SAFETY: the string has this many bytes, and is freed after their last use.
+        unsafe {
+            let written = self.quote(std::slice::from_raw_parts(text.cast(), length));
+            qjs::JS_FreeCString(self.ctx, text);
+            written
+        }
+    }
+
+    fn quote(&mut self, text: &[u8]) -> Option<()> {
+        (self.out.len() + text.len() <= MAX_BYTES).then_some(())?;
+        if text
+            .iter()
+            .any(|byte| matches!(byte, ..b' ' | b'"' | b'\\'))
+        {
+            return serde_json::to_writer(&mut self.out, str::from_utf8(text).ok()?).ok();
+        }
+        self.out.push(b'"');
+        self.out.extend_from_slice(text);
+        self.out.push(b'"');
+        Some(())
+    }
+
+    unsafe fn array(&mut self, array: qjs::JSValue, depth: usize) -> Option<()> {
+        let (ctx, mut length) = (self.ctx, 0);
+        // SAFETY: the array is live, and the atom of a small integer needs no freeing.
+        unsafe {
+            let short =
+                qjs::JS_GetLength(ctx, array, &mut length) == 0 && length < MAX_VALUES as i64;
+            let to_json = PredefinedAtom::ToJSON as qjs::JSAtom;
+            (short && qjs::JS_HasProperty(ctx, array, to_json) == 0).then_some(())?;
+            self.out.push(b'[');
+            for index in 0..length as u32 {
+                self.property(array, qjs::JS_NewAtomUInt32(ctx, index), depth)?;
+            }
+        }
+        self.close(b']');
+        Some(())
+    }
+
+    unsafe fn object(&mut self, object: qjs::JSValue, depth: usize) -> Option<()> {
+        let (ctx, mut names, mut count) = (self.ctx, ptr::null_mut(), 0);
+        let strings = qjs::JS_GPN_STRING_MASK as _;
+        // SAFETY: the object is live. On success `names` has `count` live atoms until it is freed.
+        unsafe {
+            (qjs::JS_GetOwnPropertyNames(ctx, &mut names, &mut count, object, strings) >= 0)
+                .then_some(())?;
+            self.out.push(b'{');
+            let written = (0..count as usize).try_for_each(|at| {
+                let (atom, mut length) = ((*names.add(at)).atom, 0);
+                let name = qjs::JS_AtomToCStringLen(ctx, &mut length, atom);
+                self.string(name, length as usize)?;
+                self.out.push(b':');
+                self.property(object, atom, depth)
+            });
+            qjs::JS_FreePropertyEnum(ctx, names, count);
+            written.map(|()| self.close(b'}'))
+        }
+    }
+
+    /// Writes an own, enumerable property and a comma. Getters are not called; they yield `undefined`.
+    unsafe fn property(
+        &mut self,
+        object: qjs::JSValue,
+        atom: qjs::JSAtom,
+        depth: usize,
+    ) -> Option<()> {
+        let mut found = MaybeUninit::uninit();
+        // SAFETY: a result of 1 means that the descriptor is initialized and owns its three values.
+        unsafe {
+            let exists = qjs::JS_GetOwnProperty(self.ctx, found.as_mut_ptr(), object, atom) == 1;
+            let found = exists.then(|| found.assume_init())?;
+            let enumerable = found.flags & qjs::JS_PROP_ENUMERABLE as i32 != 0;
+            let written = enumerable.then(|| self.value(found.value, depth + 1));
+            for owned in [found.value, found.getter, found.setter] {
+                if qjs::JS_VALUE_HAS_REF_COUNT(owned) {
+                    qjs::JS_FreeValue(self.ctx, owned);
+                }
+            }
+            written.flatten().map(|()| self.out.push(b','))
+        }
+    }
+
+    fn close(&mut self, bracket: u8) {
         self.out.pop_if(|last| *last == b',');
-        self.out.write_all(bracket).ok()
-    }
-}
-
-/// The length of a string or an array.
-fn length(value: &Value<'_>) -> Option<usize> {
-    let mut length = 0;
-    // SAFETY: the value is live, and `length` is valid for writes.
-    let status =
-        unsafe { qjs::JS_GetLength(value.ctx().as_raw().as_ptr(), value.as_raw(), &mut length) };
-    (status == 0).then_some(length as usize)
-}
-
-/// The value of an own, enumerable property. Getters are not called; they yield `undefined`.
-fn data_property<'js>(object: &Value<'js>, atom: qjs::JSAtom) -> Option<Value<'js>> {
-    let (ctx, mut found) = (object.ctx(), MaybeUninit::uninit());
-    // SAFETY: a result of 1 means that the descriptor is initialized and owns its three values.
-    unsafe {
-        let exists = qjs::JS_GetOwnProperty(
-            ctx.as_raw().as_ptr(),
-            found.as_mut_ptr(),
-            object.as_raw(),
-            atom,
-        ) == 1;
-        let found = exists.then(|| found.assume_init())?;
-        let [value, ..] =
-            [found.value, found.getter, found.setter].map(|raw| Value::from_raw(ctx.clone(), raw));
-        (found.flags & qjs::JS_PROP_ENUMERABLE as i32 != 0).then_some(value)
+        self.out.push(bracket);
     }
 }
 
@@ -184,14 +203,15 @@ mod tests {
 
     #[test]
     fn plain_data_encodes_exactly_like_stringify() {
-        let values = r#"0, -0, 2 ** 53, -7, true, null, "", "é😀\u2028,", [], {}, [[], {}, ","],
+        let values = r#"0, -0, 2 ** 53, -7, true, null, "", "é😀\u2028,", [], {}, 0.5 + 0.5,
+            "a".repeat(600) + "é".repeat(600), { é: 1, "😀": 2 }, [[], {}, ","],
             String.fromCharCode(...Array(256).keys()), { b: 1, 2: [null], a: { '"': false }, 1: 0, toJSON: 1 }"#;
         check(values, "encode(v) === JSON.stringify(v)");
     }
 
     #[test]
     fn everything_else_is_declined_without_side_effects() {
-        let values = r#"0.5, NaN, Infinity, 1e21, 1n, "\ud800", [, 1], { a: undefined }, new Date(0), new Map(),
+        let values = r#"0.5, NaN, Infinity, 1e21, 1n, "\ud800", "\n\udc00", { "\ud800": 1 }, Symbol(), [, 1], { a: undefined }, new Date(0), new Map(),
             new (class {})(), () => {}, { get a() { return calls++; } }, Object.assign([], { toJSON: () => calls++ }),
             Object.defineProperty({}, "a", { value: 1 }), Object.setPrototypeOf(new Number(1), Object.prototype),
             new Proxy({}, { getPrototypeOf: () => (calls++, null) }), new Proxy([], {}),

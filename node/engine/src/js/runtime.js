@@ -20,7 +20,7 @@
   }
 
   const fromText = (text) => deepFreeze(parse(text));
-  // Most single rows arrive decoded; see row.rs.
+  // Small values arrive decoded; see row.rs.
   const fromRow = (row) => (typeof row === "string" ? fromText(row) : row);
 
   // --- unsupported arguments, which would otherwise be ignored --------------------------------
@@ -55,6 +55,8 @@
 
   // The arguments of the running handler, or the key of the running derived function.
   let input;
+  // Whether the running call is a mutation. Only then can derived values be out of date.
+  let writable = false;
   const OTHER_PAGING = ["offset", "skip", "page", "pageSize", "perPage", "numItems"];
 
   // `page(args)` and `page(previousPage)` carry unrelated fields. Those are allowed unless they
@@ -137,11 +139,11 @@
       this.#scan = scan;
       preventExtensions(this);
     }
-    #with(changes) {
-      return new Range(this.#source, this.#where, { ...this.#scan, ...changes });
+    #with(desc, limit, test) {
+      return new Range(this.#source, this.#where, { desc, limit, test });
     }
     #fresh() {
-      if (this.#source.values) settle(false);
+      if (this.#source.values && writable) settle(false);
     }
     #open(limit) {
       this.#fresh();
@@ -162,12 +164,13 @@
     }
     desc(extra) {
       if (extra !== true) noExtra(extra, "desc", "no arguments; it reverses the order of the index");
-      return this.#with({ desc: !this.#scan.desc });
+      const { desc, limit, test } = this.#scan;
+      return this.#with(!desc, limit, test);
     }
     take(n, extra) {
       noExtra(extra, "take", "one argument");
       const least = this.#least(wholeNumber(n, "take(n)"));
-      return this.#with({ limit: least });
+      return this.#with(this.#scan.desc, least, this.#scan.test);
     }
     filter(predicate, extra) {
       noExtra(extra, "filter", "one argument");
@@ -177,7 +180,7 @@
       if (this.#scan.limit >= 0) throw new TypeError("call filter() before take(), which limits the matching rows");
       const before = this.#scan.test;
       const test = (row) => (before === undefined || before(row)) && predicate(row);
-      return this.#with({ test });
+      return this.#with(this.#scan.desc, -1, test);
     }
     first(extra) {
       noExtra(extra, "first", FILTER);
@@ -193,9 +196,8 @@
       const all = [];
       const cursor = this.#open(this.#scan.limit);
       try {
-        for (let text; (text = host.next(cursor, CHUNK)) !== "[]"; ) {
-          const rows = parse(text);
-          for (let i = 0; i < rows.length; i++) all[all.length] = deepFreeze(rows[i]);
+        for (let rows; (rows = host.next(cursor, CHUNK)).length > 0; ) {
+          for (let i = 0; i < rows.length; i++) all[all.length] = fromRow(rows[i]);
         }
       } finally {
         host.close(cursor);
@@ -265,10 +267,10 @@
       const cursor = this.#open(test === undefined ? this.#scan.limit : -1);
       try {
         for (let size = 8, left = this.#scan.limit; left !== 0; size = Math.min(size * 8, CHUNK)) {
-          const rows = parse(host.next(cursor, size));
+          const rows = host.next(cursor, size);
           if (rows.length === 0) return;
           for (let i = 0; i < rows.length && left !== 0; i++) {
-            const row = deepFreeze(rows[i]);
+            const row = fromRow(rows[i]);
             if (test !== undefined && !test(row)) continue;
             left--;
             yield row;
@@ -338,10 +340,10 @@
   // Runs the function of a derived value. Answers with a letter: v and the value's JSON,
   // u undefined, e and an error's JSON, s for a stack too small. The node calls it from `cell`
   // and `dirty`, with as much stack as a call has.
-  function derive(name, keyText) {
+  function derive(name, key) {
     const outer = input;
     try {
-      input = fromText(keyText);
+      input = fromRow(key);
       const value = values.get(name).handler(databases.derived, input, get);
       return value === undefined ? "u" : `v${encode(value, "invalid result")}`;
     } catch (error) {
@@ -351,7 +353,8 @@
     }
   }
 
-  // The node answers with a letter: v and a value, t and an error to throw, u for being given up.
+  // The node returns a decoded value, or a string: v and JSON, t and an error to throw, or u if
+  // this evaluation must be retried.
   function read(name, keyText) {
     let answer;
     const before = stamp.pure(true);
@@ -360,6 +363,7 @@
     } finally {
       stamp.pure(before);
     }
+    if (typeof answer !== "string") return answer;
     const text = answer.substring(1);
     switch (answer[0]) {
       case "v": return fromText(text);
@@ -386,7 +390,7 @@
   }
 
   function get(derived, key, extra) {
-    noExtra(extra, "get", "two arguments");
+    if (extra !== undefined) noExtra(extra, "get", "two arguments");
     const name = derived?.name;
     if (values.get(name) !== derived || derived === undefined) {
       throw new TypeError("get(derived, key): the first argument must be a value returned by derived(…)");
@@ -642,6 +646,7 @@
     },
     // Makes a page of a build; answers as a call.
     build() {
+      writable = true;
       try {
         settle(true);
         return "rnull";
@@ -652,11 +657,12 @@
     // Answers with a letter and JSON: r result, f fault, e error.
     invoke(kind, name, argsText) {
       knownCaller = undefined;
+      writable = kind === "mutation";
       try {
         input = parse(argsText);
         const handler = handlers[name];
         const text = encode(handler(databases[kind], input), "invalid result");
-        if (values.size > 0) settle(true);
+        if (writable && values.size > 0) settle(true);
         return `r${text}`;
       } catch (error) {
         return thrown(error);

@@ -346,20 +346,33 @@ impl Transaction {
         Ok(rows)
     }
 
-    fn opened(&self, number: usize) -> Result<Cursor> {
-        let found = self.cursors.get(number).cloned();
+    fn opened(&self, number: usize) -> Result<&Cursor> {
+        let found = self.cursors.get(number);
         found.ok_or_else(|| DbError::Wrong("the range belongs to another call".into()))
     }
 
     /// The next rows of an open range, as a JSON list; empty at its end.
     pub fn next(&mut self, number: usize, most: u64) -> Result<String> {
-        let mut cursor = self.opened(number)?;
-        let rows = self.advance(&mut cursor, most)?;
-        self.cursors[number] = cursor;
-        Ok(list(&rows))
+        Ok(list(&self.next_rows(number, most)?))
     }
 
-    /// Ends the reading of an open range: what it alone could still see need not be kept.
+    /// Like [`Self::next`], as the JSON of each row.
+    pub fn next_rows(&mut self, number: usize, most: u64) -> Result<Vec<String>> {
+        let mut cursor = match self.opened(number)? {
+            cursor if cursor.remaining == Some(0) => return Ok(Vec::new()),
+            cursor => cursor.clone(),
+        };
+        let rows = self.advance(&mut cursor, most)?;
+        // Only the end of the range cuts a small chunk short, so there is no need to look again.
+        let bytes: usize = rows.iter().map(String::len).sum();
+        if (rows.len() as u64) < most && bytes < CHUNK_BYTES / 2 {
+            cursor.remaining = Some(0);
+        }
+        self.cursors[number] = cursor;
+        Ok(rows)
+    }
+
+    /// Closes a range, which releases the old values that only it could still see.
     pub fn close(&mut self, number: usize) -> Result<()> {
         let moment = self.opened(number)?.moment;
         self.moments.close(moment);

@@ -143,7 +143,11 @@ pub struct ReadSetBuilder {
 impl ReadSetBuilder {
     /// A key was looked up.
     pub fn record(&mut self, space: Space, key: &[u8]) {
-        self.records.push((space, Bytes::copy_from_slice(key)));
+        // A row is often read again before it is written.
+        let mut recent = self.records.iter().rev().take(4);
+        if !recent.any(|(s, k)| *s == space && k == key) {
+            self.records.push((space, Bytes::copy_from_slice(key)));
+        }
     }
 
     pub(crate) fn record_static(&mut self, space: Space, key: &'static [u8]) {
