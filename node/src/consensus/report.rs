@@ -65,7 +65,7 @@ impl Consensus {
             .membership_config
             .get_node(&me.member.0)
             .is_some();
-        if listed && me.cluster().is_some() {
+        if listed && me.has_cluster() {
             return Lifecycle::Member;
         }
         lifecycle(

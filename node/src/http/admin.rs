@@ -385,7 +385,7 @@ pub(super) fn origin(front: &Front, request: Request) -> (Origin, Request) {
     let request_id = front.request_id(&parts);
     set(&mut parts.headers, header::REQUEST_ID, &request_id);
     let origin = Origin {
-        request_id,
+        request_id: String::from(&*request_id),
         authorization: parts.headers.get(standard::AUTHORIZATION).cloned(),
         forwarded: parts.headers.contains_key(header::FORWARDED_BY),
         deadline: front.0.env.clock.mono() + LIMIT,

@@ -47,8 +47,11 @@ fn same_json(in_url: &str, in_body: &str) -> bool {
 /// Returns the decoded `args` parameter. A POST may carry unrelated parameters, such as a
 /// proxy's; in a GET they are probably misplaced arguments.
 pub(super) fn parameter(call: &Call) -> Result<Option<String>, Box<Problem>> {
+    let Some(query) = call.parts.uri.query() else {
+        return Ok(None);
+    };
     let mut args = None;
-    for pair in call.parts.uri.query().unwrap_or_default().split('&') {
+    for pair in query.split('&') {
         match pair.split_once('=') {
             Some(("args", _)) if args.is_some() => {
                 return Err(malformed("the 'args' parameter is repeated; send it once"));

@@ -1,13 +1,11 @@
 //! Bodies: read whole, within their limit and the request's time.
 
-use std::{sync::Arc, task::Poll};
+use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 
 use axum::body::Body;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use flower_api::wire::{Problem, code};
-use futures::FutureExt;
 use http_body::Body as _;
-use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
@@ -71,8 +69,12 @@ impl Budget {
             false => (&self.large, LARGE_KIB),
         };
         let kib = u32::try_from(bytes.div_ceil(1024).max(1)).unwrap_or(all);
-        let room = room.clone().acquire_many_owned(kib.min(all / self.divisor));
-        let Some(permit) = env.until(deadline, room).await else {
+        let kib = kib.min(all / self.divisor);
+        let permit = match room.clone().try_acquire_many_owned(kib) {
+            Ok(permit) => Some(Ok(permit)),
+            Err(_) => Box::pin(env.until(deadline, room.clone().acquire_many_owned(kib))).await,
+        };
+        let Some(permit) = permit else {
             return Err(Box::new(
                 Problem::new(
                     429,
@@ -97,56 +99,40 @@ impl Budget {
 /// `too-large`, `timeout`, `malformed` when it breaks off.
 pub(super) async fn read(
     env: &Env,
-    body: Body,
+    mut body: Body,
     bound: Bound,
     deadline: Mono,
 ) -> Result<Bytes, Box<Problem>> {
     refuse_announced(&body, &bound)?;
-    let limit = usize::try_from(bound.bytes).unwrap_or(usize::MAX);
-    // Copied: each frame keeps the whole buffer that it was read into, however little came.
-    let announced = usize::try_from(body.size_hint().lower()).unwrap_or(0);
-    let whole = async {
-        let (mut bytes, mut body) = (
-            BytesMut::with_capacity(announced),
-            Limited::new(body, limit),
-        );
-        while let Some(frame) = body.frame().await {
-            if let Ok(data) = frame?.into_data() {
-                bytes.extend_from_slice(&data);
+    // Frames are copied, because each one keeps its whole read buffer alive.
+    let mut bytes = Vec::with_capacity(usize::try_from(body.size_hint().lower()).unwrap_or(0));
+    let (mut yielded, mut timer) = (false, None);
+    poll_fn(|cx| {
+        while let Poll::Ready(frame) = Pin::new(&mut body).poll_frame(cx) {
+            let Some(frame) = frame else {
+                return Poll::Ready(Ok(std::mem::take(&mut bytes).into()));
+            };
+            let frame = frame.map_err(|_| malformed("the request body is incomplete"))?;
+            let data = frame.into_data().unwrap_or_default();
+            if (bytes.len() + data.len()) as u64 > bound.bytes {
+                return Poll::Ready(Err(too_large(bound.what, bound.bytes, bound.setting)));
             }
+            bytes.extend_from_slice(&data);
         }
-        Ok::<_, axum::BoxError>(bytes.freeze())
-    };
-    // hyper delivers even a buffered body only after the first poll. Yielding once saves a timer.
-    let mut yielded = false;
-    let late = std::future::poll_fn(|cx| match std::mem::replace(&mut yielded, true) {
-        true => Poll::Ready(()),
-        false => {
+        // HTTP/1 delivers even a buffered body only after the first poll. Yielding once saves a timer.
+        if !std::mem::replace(&mut yielded, true) {
             cx.waker().wake_by_ref();
-            Poll::Pending
+            return Poll::Pending;
         }
-    });
-    let read = tokio::select! {
-        biased;
-        read = whole => Some(read),
-        () = late.then(|()| env.clock.sleep_until(deadline)) => None,
-    };
-    match read {
-        Some(Ok(bytes)) => Ok(bytes),
-        Some(Err(error)) if error.is::<LengthLimitError>() => {
-            Err(too_large(bound.what, bound.bytes, bound.setting))
-        }
-        Some(Err(_)) => Err(malformed("the request body is incomplete")),
-        None => Err(Box::new(
-            Problem::new(
-                504,
-                code::TIMEOUT,
-                "Timeout",
-                "timed out reading the request body; nothing was applied",
-            )
-            .retryable(),
-        )),
-    }
+        let timer = timer.get_or_insert_with(|| env.clock.sleep_until(deadline));
+        timer.as_mut().poll(cx).map(|()| Err(timed_out()))
+    })
+    .await
+}
+
+fn timed_out() -> Box<Problem> {
+    let detail = "timed out reading the request body; nothing was applied";
+    Box::new(Problem::new(504, code::TIMEOUT, "Timeout", detail).retryable())
 }
 
 /// A body whose head announces too much is not waited for.

@@ -92,23 +92,29 @@ pub(super) fn dispatch(
     let route = kind_of_call(request.uri().path());
     let version = request.version();
     match (plain.cloned(), route, request.method()) {
-        (Some(front), Some("q"), &Method::GET | &Method::POST) => Box::pin(async move {
-            let response = query::query(State(front.clone()), request).await;
-            close_if_last(&front, version, response)
-        }),
-        (Some(front), Some("m"), &Method::POST) => Box::pin(async move {
-            let response = mutation::mutation(State(front.clone()), request).await;
-            close_if_last(&front, version, response)
-        }),
+        (Some(front), Some("q"), &Method::GET | &Method::POST) => {
+            let response = query::query(State(front.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&front, version, response)))
+        }
+        (Some(front), Some("m"), &Method::POST) => {
+            let response = mutation::mutation(State(front.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&front, version, response)))
+        }
         _ => Box::pin(router.clone().oneshot(request).map(|Ok(response)| response)),
     }
 }
 
 /// The `kind` in `/v1/p/{partition}/{kind}/{name}`. The handlers check the other two.
 fn kind_of_call(path: &str) -> Option<&str> {
-    let (partition, rest) = path.strip_prefix("/v1/p/")?.split_once('/')?;
-    let (kind, name) = rest.split_once('/')?;
-    (!partition.is_empty() && !name.is_empty() && !name.contains('/')).then_some(kind)
+    let (partition, rest) = first_segment(path.strip_prefix("/v1/p/")?)?;
+    let (kind, name) = first_segment(rest)?;
+    (!partition.is_empty() && !name.is_empty() && first_segment(name).is_none()).then_some(kind)
+}
+
+/// `split_once('/')`, but several times faster for the short segments of a path.
+fn first_segment(path: &str) -> Option<(&str, &str)> {
+    let slash = path.bytes().position(|byte| byte == b'/')?;
+    Some((&path[..slash], &path[slash + 1..]))
 }
 
 pub(super) fn routes(front: Front) -> Router {
@@ -146,9 +152,10 @@ async fn wrong_method(State(front): State<Front>, request: Request) -> Response 
 /// One call.
 pub(super) struct Call {
     pub(super) front: Front,
-    pub(super) parts: Parts,
+    /// Shared, which keeps the futures that hold a call small.
+    pub(super) parts: Arc<Parts>,
     pub(super) partition: Partition,
-    pub(super) id: String,
+    pub(super) id: Arc<str>,
     pub(super) identity: Identity,
     pub(super) deadline: Mono,
 }
@@ -164,7 +171,7 @@ impl Call {
     /// The response of another group, or `None` if the call must run here with `body`.
     async fn proxy(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
         if let Some(credentials) = self.identity.forwarded(&self.front, &self.parts) {
-            self.parts
+            Arc::make_mut(&mut self.parts)
                 .headers
                 .insert(standard::AUTHORIZATION, credentials);
         }
@@ -193,10 +200,12 @@ impl Call {
         seen
     }
 
-    /// What the path names behind `/v1/p/{partition}/x/`, decoded.
+    /// The last segment of the path, percent-decoded.
     pub(super) fn last_segment(&self) -> Result<String, Box<Problem>> {
-        let segment = self.parts.uri.path().rsplit('/').next().unwrap_or_default();
-        decode(segment).ok_or_else(|| malformed("the path is not percent-encoded UTF-8"))
+        let path = self.parts.uri.path();
+        let slash = path.bytes().rposition(|byte| byte == b'/');
+        decode(&path[slash.map_or(0, |at| at + 1)..])
+            .ok_or_else(|| malformed("the path is not percent-encoded UTF-8"))
     }
 
     pub(super) fn function(&self) -> Result<String, Box<Problem>> {
@@ -227,13 +236,13 @@ impl Call {
 
     /// Gives the application's log lines this request's id and path.
     pub(super) fn log_scope(&self) -> LogScope {
-        let (id, uri) = (self.id.clone(), self.parts.uri.clone());
-        LogScope::new(move || span(&id, &uri))
+        let (id, parts) = (self.id.clone(), self.parts.clone());
+        LogScope::new(move || span(&id, &parts.uri))
     }
 
     pub(super) fn origin(&self) -> Origin {
         Origin {
-            request_id: self.id.clone(),
+            request_id: String::from(&*self.id),
             authorization: self.identity.forwarded(&self.front, &self.parts),
             forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
             deadline: self.deadline,
@@ -275,20 +284,29 @@ pub(super) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
     )))
 }
 
-/// What every call has: an id, its time, credentials, a partition, a log line, metrics.
-pub(super) async fn serve(
+/// Runs a handler with the steps that all calls share: authentication, routing, logs and metrics.
+pub(super) fn serve(
     front: Front,
-    mut kind: Option<CallKind>,
+    kind: Option<CallKind>,
     request: Request,
     run: impl AsyncFnOnceSend,
+) -> impl Future<Output = Response> + Send {
+    let (parts, body) = request.into_parts();
+    serve_parts(front, kind, Arc::new(parts), body, run)
+}
+
+async fn serve_parts(
+    front: Front,
+    mut kind: Option<CallKind>,
+    parts: Arc<Parts>,
+    mut body: Body,
+    run: impl AsyncFnOnceSend,
 ) -> Response {
-    let (parts, mut body) = request.into_parts();
     let id = front.request_id(&parts);
     let begun = front.0.env.clock.mono();
-    let uri = parts.uri.clone();
     let answer = async {
         let identity = front.identify(&parts).await?;
-        let mut call = prepare(&front, identity, parts, &id)?;
+        let mut call = prepare(&front, identity, parts.clone(), &id)?;
         if !call.is_local()?
             && let Some(response) = Box::pin(call.proxy(&mut body)).await?
         {
@@ -302,7 +320,7 @@ pub(super) async fn serve(
     if let Err(problem) = &answer
         && problem.status >= 500
     {
-        let _scope = span(&id, &uri).entered();
+        let _scope = span(&id, &parts.uri).entered();
         tracing::warn!(
             code = problem.code,
             status = problem.status,
@@ -339,11 +357,15 @@ where
 fn prepare(
     front: &Front,
     identity: Identity,
-    parts: Parts,
-    id: &str,
+    parts: Arc<Parts>,
+    id: &Arc<str>,
 ) -> Result<Call, Box<Problem>> {
-    let partition = parts.uri.path().split('/').nth(3).unwrap_or_default();
-    let partition = crate::partition::parse(partition)?;
+    let segments = parts
+        .uri
+        .path()
+        .strip_prefix("/v1/p/")
+        .and_then(first_segment);
+    let partition = crate::partition::parse(segments.unwrap_or_default().0)?;
     identity.check_partition(front, &partition)?;
     let mut deadline = front.deadline();
     let left = parts.headers.get(names::DEADLINE_MS);
@@ -357,7 +379,7 @@ fn prepare(
         front: front.clone(),
         parts,
         partition,
-        id: id.to_owned(),
+        id: id.clone(),
         identity,
         deadline,
     })
@@ -412,6 +434,9 @@ pub(super) fn passed_on(answer: dial::Answer) -> Response {
 
 /// Percent-decoded; `None` when that is no UTF-8.
 pub(super) fn decode(text: &str) -> Option<String> {
+    if !text.as_bytes().contains(&b'%') {
+        return Some(text.to_owned());
+    }
     let mut out = Vec::with_capacity(text.len());
     let mut bytes = text.bytes();
     while let Some(byte) = bytes.next() {

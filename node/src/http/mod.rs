@@ -30,6 +30,7 @@ mod proxy;
 mod query;
 mod server;
 mod staging;
+mod streams;
 mod unread;
 mod watch;
 
@@ -265,24 +266,25 @@ impl Front {
     }
 
     /// The request's own id when it is a good one, else a new one.
-    fn request_id(&self, parts: &Parts) -> String {
+    fn request_id(&self, parts: &Parts) -> Arc<str> {
         let given = parts.headers.get(names::REQUEST_ID);
         let good = given.and_then(|id| id.to_str().ok()).filter(|id| {
             let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
             (1..=64).contains(&id.len()) && id.bytes().all(plain)
         });
-        good.map_or_else(|| self.mint_id(), ToOwned::to_owned)
+        good.map_or_else(|| self.mint_id(), Arc::from)
     }
 
     /// A UUIDv7 of now.
-    fn mint_id(&self) -> String {
+    fn mint_id(&self) -> Arc<str> {
         let mut random = [0; 10];
         self.0.ids.lock().fill_bytes(&mut random);
         let wall_ms = self.0.env.clock.wall_ms();
         let id = uuid::Builder::from_unix_timestamp_millis(wall_ms, &random).into_uuid();
-        id.hyphenated()
-            .encode_lower(&mut uuid::Uuid::encode_buffer())
-            .to_owned()
+        Arc::from(
+            &*id.hyphenated()
+                .encode_lower(&mut uuid::Uuid::encode_buffer()),
+        )
     }
 
     fn deadline(&self) -> Mono {

@@ -16,6 +16,7 @@ use flower_engine::{
     lane::{Mutation, Reply},
     receipt::{Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
+use futures::FutureExt;
 use http::{HeaderValue, StatusCode};
 use serde::Serialize;
 use serde_json::value::RawValue;
@@ -33,19 +34,23 @@ use crate::{
     partition::write::route::{Routed, another_answer},
 };
 
-pub(super) async fn mutation(State(front): State<Front>, mut request: Request) -> Response {
+pub(super) fn mutation(
+    State(front): State<Front>,
+    mut request: Request,
+) -> impl Future<Output = Response> {
     let headers = request.headers_mut();
     if !headers.contains_key(names::IDEMPOTENCY_KEY) {
         set(headers, names::IDEMPOTENCY_KEY, front.mint_id());
         set(headers, names::KEY_MINTED, true);
     }
     let key = headers.get(names::IDEMPOTENCY_KEY).cloned();
-    let mut response = serve(front, Some(CallKind::Mutation), request, run_mutation).await;
-    // Whatever came of it, a retry needs the key.
-    if let Some(key) = key {
-        set_unique(response.headers_mut(), names::IDEMPOTENCY_KEY, key);
-    }
-    response
+    serve(front, Some(CallKind::Mutation), request, run_mutation).map(|mut response| {
+        // A retry needs the key, whatever the outcome.
+        if let Some(key) = key {
+            set_unique(response.headers_mut(), names::IDEMPOTENCY_KEY, key);
+        }
+        response
+    })
 }
 
 async fn run_mutation(call: Call, body: Body) -> Answer {

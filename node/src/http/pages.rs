@@ -90,9 +90,14 @@ fn shown(text: &str) -> String {
 
 /// Whether a name, perhaps with a port, leads to this computer whatever a name server says.
 fn is_loopback(name: &str) -> bool {
-    if let Some(("127.0.0.1" | "localhost", port)) = name.split_once(':')
-        && port.parse::<u16>().is_ok()
-    {
+    let is_port = |rest: &str| {
+        rest.strip_prefix(':')
+            .is_some_and(|n| n.parse::<u16>().is_ok())
+    };
+    let usual = name
+        .strip_prefix("127.0.0.1")
+        .or_else(|| name.strip_prefix("localhost"));
+    if usual.is_some_and(|rest| rest.is_empty() || is_port(rest)) {
         return true;
     }
     let Ok(name) = name.parse::<Authority>() else {

@@ -25,8 +25,11 @@ const LOCAL: HeaderValue = HeaderValue::from_static("local");
 const VARY: HeaderValue = HeaderValue::from_static("authorization, flower-read");
 const CACHE_CONTROL: HeaderValue = HeaderValue::from_static("private, no-cache");
 
-pub(super) async fn query(State(front): State<Front>, request: Request) -> Response {
-    serve(front, Some(CallKind::Query), request, run_query).await
+pub(super) fn query(
+    State(front): State<Front>,
+    request: Request,
+) -> impl Future<Output = Response> {
+    serve(front, Some(CallKind::Query), request, run_query)
 }
 
 async fn run_query(call: Call, body: Body) -> Answer {
@@ -47,7 +50,7 @@ async fn run_query(call: Call, body: Body) -> Answer {
         *min = call.session_floor(&service, *min);
     }
     let key = Key::new(&call.partition, &name, args).for_caller(call.identity.caller());
-    let answer = match service.reader.cached(&key, class) {
+    let answer = match service.reader.cached(&call.partition, &key, class) {
         Some(answer) => answer,
         None => {
             let query = service.reader.query_key(&key, &share, class, call.deadline);
@@ -66,7 +69,7 @@ async fn run_query(call: Call, body: Body) -> Answer {
         }
     };
     let headers = response.headers_mut();
-    set_unique(headers, names::REQUEST_ID, &call.id);
+    set_unique(headers, names::REQUEST_ID, &*call.id);
     set_unique(headers, names::REVISION, answer.revision.0);
     set_text(headers, names::DEPLOYMENT, &answer.deployment);
     match class {

@@ -19,7 +19,7 @@ use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use http::{Request, Version};
 use hyper::{body::Incoming, service::service_fn};
 use hyper_util::{
-    rt::{TokioExecutor, TokioIo, TokioTimer},
+    rt::{TokioIo, TokioTimer},
     server::{
         conn::auto,
         graceful::{GracefulShutdown, Watcher},
@@ -37,6 +37,7 @@ use super::{
     guests::{Guests, Seat},
     head_timer::{HEADER_LIMIT, HeadTimer},
     plaintext::Plaintext,
+    streams::Streams,
     unread::{Reader, Unread},
 };
 use crate::{
@@ -233,33 +234,17 @@ impl Connection {
             let answer = (self.handler)(request.map(Body::new), self.peer);
             async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await))) }
         });
-        let connection = builder(timer)
+        let streams = Streams::default();
+        let connection = builder(timer, streams.clone())
             .serve_connection(stream, service)
             .into_owned();
         let Some(plaintext) = plaintext else {
-            return coalesced(self.watcher.watch(connection), multiplexed);
+            return streams.run(self.watcher.watch(connection));
         };
-        let serving = plaintext.serve(self.env, connection, multiplexed.clone(), self.closing);
+        let serving = plaintext.serve(self.env, connection, multiplexed, self.closing);
         // Shutdown waits until the watcher is dropped.
-        coalesced(serving.inspect(move |_| drop(self.watcher)), multiplexed)
+        streams.run(serving.inspect(move |_| drop(self.watcher)))
     }
-}
-
-/// Runs an HTTP/2 connection after the other ready tasks, so that their responses share a write.
-/// Tokio would otherwise run it right after each stream that wakes it.
-fn coalesced<F: Future + Send + 'static>(
-    connection: F,
-    multiplexed: Arc<AtomicBool>,
-) -> Fut<'static, F::Output> {
-    let (mut connection, mut yielded) = (Box::pin(connection), false);
-    Box::pin(std::future::poll_fn(move |cx| {
-        yielded = !yielded && multiplexed.load(Relaxed);
-        if yielded {
-            cx.waker().wake_by_ref();
-            return Poll::Pending;
-        }
-        connection.as_mut().poll(cx)
-    }))
 }
 
 /// The next connection, once there is room for one: when there is none, it is made.
@@ -293,8 +278,8 @@ async fn next(
     }
 }
 
-fn builder(head_timer: HeadTimer) -> auto::Builder<TokioExecutor> {
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+fn builder(head_timer: HeadTimer, streams: Streams) -> auto::Builder<Streams> {
+    let mut builder = auto::Builder::new(streams);
     builder
         .http1()
         .timer(head_timer)

@@ -98,6 +98,10 @@ impl Me {
         self.life.load().as_deref().map(|life| life.cluster.clone())
     }
 
+    pub(crate) fn has_cluster(&self) -> bool {
+        self.life.load().is_some()
+    }
+
     /// The last recovery that the group has been through, as this data knows it.
     pub fn recovery(&self) -> Option<Recovery> {
         self.life.load().as_deref().and_then(|life| life.recovery)

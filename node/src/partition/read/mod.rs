@@ -159,7 +159,12 @@ impl Reader {
     }
 
     /// The cached result of a query, if `class` can be served without waiting.
-    pub(crate) fn cached(&self, key: &Key, class: ReadClass) -> Option<Answer> {
+    pub(crate) fn cached(
+        &self,
+        partition: &Partition,
+        key: &Key,
+        class: ReadClass,
+    ) -> Option<Answer> {
         let min = match class {
             ReadClass::Local => Revision(0),
             ReadClass::Session { min } => min,
@@ -167,7 +172,7 @@ impl Reader {
         };
         let view = self.recovered.borrow().then(|| self.consensus.view());
         let view = view.filter(|view| view.revision() >= min)?;
-        Self::answer(self.queries.cached(key, &view)?).ok()
+        Self::answer(self.queries.cached(partition, key, &view)?).ok()
     }
 
     pub(crate) async fn query_key(

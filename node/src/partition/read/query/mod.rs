@@ -105,8 +105,13 @@ impl Queries {
     }
 
     /// The cached result of `key` in `view`, unless it is an error.
-    pub(crate) fn cached(&self, key: &Key, view: &StateView) -> Option<Answered> {
-        let deployment = self.deployment_of(&key.split().0, view).ok()?;
+    pub(crate) fn cached(
+        &self,
+        partition: &Partition,
+        key: &Key,
+        view: &StateView,
+    ) -> Option<Answered> {
+        let deployment = self.deployment_of(partition, view).ok()?;
         let mut board = self.board();
         let recent = self.0.consensus.recent();
         let mut find =
