@@ -74,6 +74,13 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// How long an append makes a heartbeat unnecessary. It delays the next one by as much, which
+    /// must leave a wide margin to the election timeout.
+    fn heartbeat_pause(&self) -> Duration {
+        let margin = self.election_min.saturating_sub(self.heartbeat);
+        (margin / 4).clamp(self.heartbeat / 4, self.heartbeat * 3 / 4)
+    }
+
     /// The library's configuration. What differs from its defaults has a reason:
     /// a restarted leader must not take up its term again (`enable_leader_restore`); a node
     /// that cannot win must not raise the term (`enable_pre_vote`); a leader without a quorum
@@ -87,7 +94,7 @@ impl Timing {
             heartbeat_interval: ms(self.heartbeat),
             election_timeout_min: ms(self.election_min),
             election_timeout_max: ms(self.election_max),
-            heartbeat_min_interval: Some(ms(self.heartbeat) / 4),
+            heartbeat_min_interval: Some(ms(self.heartbeat_pause())),
             quorum_loss_probe_interval: Some(2 * ms(self.election_max)),
             enable_leader_restore: Some(is_broken(Break::LeaderRestore)),
             enable_pre_vote: Some(true),

@@ -80,7 +80,7 @@ impl Purge {
                 () = self.env.tick(LOOK_EVERY) => {}
                 () = self.env.tasks.stopping() => return Ok(()),
             }
-            let bytes = self.log.reader().stats().log_bytes;
+            let bytes = self.log.reader().log_bytes();
             if bytes < self.after_bytes
                 || self.waits_for_image(bytes)
                 || self.archived(bytes).is_none()
@@ -158,7 +158,7 @@ impl Purge {
         let log = Log {
             purged: bounds.purged.map(|p| p.index),
             last: bounds.last.map(|p| p.index),
-            bytes: self.log.reader().stats().log_bytes,
+            bytes: self.log.reader().log_bytes(),
         };
         let metrics = self.metrics();
         let durable = self.state.checkpoint_position().map(|p| p.index);

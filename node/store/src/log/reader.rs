@@ -85,12 +85,18 @@ impl LogReader {
 
     /// Sizes.
     pub fn stats(&self) -> LogStats {
-        let tail = self.shared.tail.read();
+        let tail_bytes = self.shared.tail.read().bytes;
         LogStats {
-            tail_bytes: tail.bytes,
+            tail_bytes,
             page_cache_bytes: self.shared.open.db.cache_stats().used_bytes() as u64,
-            log_bytes: tail.disk_bytes + tail.unflushed().map(LogRecord::size).sum::<u64>(),
+            log_bytes: self.log_bytes(),
         }
+    }
+
+    /// The size of all records. Much cheaper than [`Self::stats`].
+    pub fn log_bytes(&self) -> u64 {
+        let tail = self.shared.tail.read();
+        tail.disk_bytes + tail.unflushed().map(LogRecord::size).sum::<u64>()
     }
 }
 
