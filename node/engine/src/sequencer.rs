@@ -103,7 +103,7 @@ pub struct Lane {
     linger_ms: u64,
     /// The CPU counts as saturated until then.
     starved_until_ms: u64,
-    /// The most mutations in progress at once since the last proposal.
+    /// The most mutations in progress at once. It decays with each proposal.
     peak_calls: usize,
 }
 
@@ -136,11 +136,11 @@ impl Lane {
         self
     }
 
-    /// Notes how long an idle worker took to start a command. Half the linger time or more
+    /// Notes how long an idle worker took to start a command. A fifth of the linger time or more
     /// means that the CPU is saturated, so the next batches stay open longer.
     pub fn note_wake_up(&mut self, delay_ms: u64, mono_ms: u64) {
-        if delay_ms >= self.linger_ms / 2 {
-            self.starved_until_ms = mono_ms + 2 * MAX_LINGERS * self.linger_ms;
+        if delay_ms >= self.linger_ms / 5 {
+            self.starved_until_ms = mono_ms + 5 * MAX_LINGERS * self.linger_ms;
         }
     }
 
@@ -530,7 +530,8 @@ impl Lane {
             let Some(batch) = self.filling.pop_front() else {
                 return;
             };
-            self.peak_calls = self.keys.len();
+            let calls = self.keys.len();
+            self.peak_calls = (self.peak_calls * 15 / 16).clamp(calls, 2 * calls);
             out.push(Effect::Propose {
                 term,
                 batch: id,

@@ -832,42 +832,73 @@ fn a_small_batch_waits_for_the_previous_one_but_not_indefinitely() {
     }
 }
 
-/// Evaluates `count` concurrent calls and applies their batch. Returns how long it stayed open.
+/// Evaluates `count` concurrent calls and applies their batches. Returns how long that took.
 fn burst(bench: &mut Bench, first: u64, count: u64) -> u64 {
     let began_ms = bench.now.mono_ms;
     let mut effects = bench.call(first, &format!("call-{first}"), "{}");
     for ticket in first + 1..first + count {
         bench.call(ticket, &format!("call-{ticket}"), "{}");
     }
-    for _ in 0..count {
-        effects = bench.prepared(preparing(&effects).0, 10);
+    let mut waiting = count;
+    while waiting > 0 {
+        assert!(bench.now.mono_ms < 900);
+        let mut next = Vec::new();
+        for effect in effects {
+            match effect {
+                Effect::Prepare { job, .. } => next.extend(bench.prepared(job, 10)),
+                Effect::Propose { batch, .. } => next.extend(bench.step(Event::Applied { batch })),
+                Effect::Reply { .. } => waiting -= 1,
+                _ => {}
+            }
+        }
+        if next.is_empty() && waiting > 0 {
+            bench.now.mono_ms += 1;
+            next = bench.step(Event::Deadline);
+        }
+        effects = next;
     }
-    while proposed(&effects).is_empty() && bench.now.mono_ms < 900 {
-        bench.now.mono_ms += 1;
-        effects = bench.step(Event::Deadline);
-    }
-    let batch = proposed(&effects)[0].0;
-    bench.step(Event::Applied { batch });
     bench.now.mono_ms - began_ms
 }
 
 #[test]
-fn a_starved_node_holds_a_small_batch_only_for_recent_callers() {
+fn a_starved_node_holds_a_batch_only_for_recent_callers() {
     for (case, delay_ms, pause_ms, before, calls, open_ms) in [
-        ("more callers are expected", 5, 0, 8, 2, 100),
-        ("the delay is short", 4, 0, 8, 2, 0),
-        ("the delay was long ago", 5, 200, 8, 2, 0),
-        ("all callers are back", 5, 0, 8, 8, 0),
-        ("a lone call", 5, 0, 8, 1, 0),
+        ("more callers are expected", 2, 0, 8, 2, 100),
+        ("the first caller is back", 2, 0, 8, 1, 100),
+        ("a large batch, but few of the callers", 2, 0, 200, 40, 100),
+        ("the delay is short", 1, 0, 8, 2, 0),
+        ("the delay was long ago", 2, 500, 8, 2, 0),
+        ("nearly all callers are back", 2, 0, 8, 7, 0),
+        ("there were few callers", 2, 0, 7, 2, 0),
     ] {
         let mut bench = Bench::new(LaneSettings::default());
         bench.lane = bench.lane.with_linger(10);
         bench.lead(1);
         bench.lane.note_wake_up(delay_ms, 0);
-        assert_eq!(burst(&mut bench, 0, before), 0, "{case}");
-        bench.now.mono_ms = pause_ms;
-        assert_eq!(burst(&mut bench, 100, calls), open_ms, "{case}");
-        assert_eq!(burst(&mut bench, 200, calls), 0, "{case}, repeated");
+        burst(&mut bench, 0, before);
+        bench.now.mono_ms += pause_ms;
+        assert_eq!(burst(&mut bench, 1_000, calls), open_ms, "{case}");
+        if calls < 8 {
+            assert_eq!(burst(&mut bench, 2_000, calls), 0, "{case}, repeated");
+        }
+    }
+}
+
+#[test]
+fn a_starved_node_closes_a_small_batch_after_a_lull() {
+    let mut bench = Bench::new(LaneSettings::default());
+    bench.lane = bench.lane.with_linger(10);
+    bench.lead(1);
+    bench.lane.note_wake_up(2, 0);
+    burst(&mut bench, 0, 8);
+    for call in 0..11 {
+        bench.now.mono_ms = 3 * call;
+        let (job, ..) = preparing(&bench.call(100 + call, &format!("late-{call}"), "{}"));
+        assert!(proposed(&bench.prepared(job, 10)).is_empty());
+    }
+    for (now_ms, batches) in [(39, 0), (40, 1)] {
+        bench.now.mono_ms = now_ms;
+        assert_eq!(proposed(&bench.step(Event::Deadline)).len(), batches);
     }
 }
 

@@ -10,7 +10,7 @@ mod signals;
 use std::{process::ExitCode, sync::Arc, time::Duration};
 
 use flower_api::{limits::MIB, sizing::MemoryPlan};
-use tokio::runtime::{Handle, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::{
     capacity::limits::{self, Policy},
@@ -140,26 +140,34 @@ pub(crate) fn abort_on_panic() {
     }));
 }
 
-/// The runtime of a node.
+/// A runtime with a thread for each CPU.
 pub(crate) fn runtime() -> Result<Runtime, String> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
+    start_runtime(&mut Builder::new_multi_thread())
+}
+
+fn start_runtime(builder: &mut Builder) -> Result<Runtime, String> {
+    let runtime = builder.enable_all().build();
     runtime.map_err(|e| format!("cannot start the async runtime: {e}"))
 }
 
-/// One thread for Raft, unless there is only one CPU. Its tasks form a serial chain, so a thread
-/// pool would spend more on waking its other threads than it gains.
-fn consensus_runtime(requests: &Runtime) -> Result<Option<Runtime>, String> {
-    let build = || {
-        let mut builder = tokio::runtime::Builder::new_multi_thread();
-        builder.worker_threads(1).thread_name("flower-raft");
-        builder.enable_all().build()
-    };
-    let runtime = (requests.metrics().num_workers() > 1)
-        .then(build)
-        .transpose();
-    runtime.map_err(|e| format!("cannot start the consensus thread: {e}"))
+/// The runtimes for Raft and for requests, with a thread for each CPU between them. With one CPU,
+/// Raft has none of its own.
+///
+/// Raft's tasks form a serial chain, so a second thread would only add wake-ups.
+fn runtimes() -> Result<(Option<Runtime>, Runtime), String> {
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+    if cpus == 1 {
+        return Ok((None, runtime()?));
+    }
+    let (mut raft, mut requests) = (Builder::new_multi_thread(), Builder::new_multi_thread());
+    raft.worker_threads(1).thread_name("flower-raft");
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        requests.worker_threads(cpus - 1);
+    }
+    Ok((
+        Some(start_runtime(&mut raft)?),
+        start_runtime(&mut requests)?,
+    ))
 }
 
 /// How long a node waits for the end of a process that holds its data.
@@ -174,8 +182,8 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
         let prepared = Prepared::new(config, host)?;
         prepared.announce();
         abort_on_panic();
-        let runtime = runtime()?;
-        Ok((prepared, consensus_runtime(&runtime)?, runtime))
+        let (consensus, requests) = runtimes()?;
+        Ok((prepared, consensus, requests))
     });
     let (prepared, consensus, runtime) = match prepared {
         Ok(ready) => ready,

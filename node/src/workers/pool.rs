@@ -20,6 +20,8 @@ use crate::env::Mono;
 const BACKLOG: Duration = Duration::from_micros(250);
 /// How long jobs wait behind one call while another worker sleeps.
 const PATIENCE: Duration = Duration::from_millis(2);
+/// The longest wake-up that counts, so that one stall does not keep workers asleep for long.
+const MAX_WAKE_UP: Duration = Duration::from_millis(8);
 const PURPOSES: [Purpose; 2] = [Purpose::Query, Purpose::Mutation];
 
 pub(super) type Output = Box<dyn Any + Send>;
@@ -54,6 +56,8 @@ pub(super) struct Running {
 #[derive(Default)]
 pub(super) struct Worker {
     pub awake: bool,
+    /// When it was woken, until its thread runs.
+    woken: Option<Mono>,
     /// Incremented when a stuck thread is replaced.
     pub generation: u64,
     pub running: Option<Running>,
@@ -70,6 +74,8 @@ struct Queue {
 pub(super) struct Pool {
     queues: [Queue; 2],
     pub workers: Vec<Worker>,
+    /// Moving average of the time that a woken worker waits for a CPU.
+    wake_up: Duration,
     /// Bundles that got a thread stuck. They share one worker at a time.
     pub penalised: BTreeSet<String>,
     /// The supervisor's next check.
@@ -147,15 +153,22 @@ impl Pool {
             let queue = &self.queues[purpose as usize];
             let free = awake().filter(|(_, w)| w.running.is_none()).count();
             let backlog = queue.mean * queue.jobs.len().saturating_sub(free) as u32;
-            if backlog >= BACKLOG * awake().count() as u32 {
+            // On a saturated CPU, a short backlog is gone before another worker starts.
+            if backlog >= BACKLOG.max(self.wake_up) * awake().count() as u32 {
                 return Some((now, asleep));
             }
             let starts = awake()
                 .flat_map(|(_, w)| &w.running)
                 .map(|call| call.started);
-            (free == 0).then_some((starts.max()? + PATIENCE, asleep))
+            (free == 0).then_some((starts.max()? + PATIENCE + self.wake_up, asleep))
         };
         PURPOSES.into_iter().filter_map(wake).min()
+    }
+
+    /// Marks a worker as awake, before its thread is told.
+    pub fn wake(&mut self, worker: usize, now: Mono) {
+        let worker = &mut self.workers[worker];
+        (worker.awake, worker.woken) = (true, Some(now));
     }
 
     /// Moves the supervisor's next check up to `due` or the next wake-up; true if it moved.
@@ -167,6 +180,9 @@ impl Pool {
 
     /// Starts the oldest job that `worker` may run, or marks the worker as asleep.
     pub fn start(&mut self, worker: usize, now: Mono) -> Option<(Work, Deadline, Wall)> {
+        if let Some(woken) = self.workers[worker].woken.take() {
+            self.wake_up = (self.wake_up * 7 + (now - woken).min(MAX_WAKE_UP)) / 8;
+        }
         let purposes = PURPOSES.into_iter().filter(|p| self.serves(worker, *p));
         let heads = purposes.filter_map(|purpose| Some((purpose, self.runnable(purpose)?)));
         let oldest = heads.min_by_key(|(_, (_, id))| *id);
@@ -232,5 +248,24 @@ mod tests {
         let later = now + Duration::from_millis(1);
         assert!(pool.finish(1, 0, later).is_some());
         assert_eq!(pool.next_wake(later), Some((later, 2)), "a backlog");
+    }
+
+    #[test]
+    fn slow_wake_ups_raise_the_backlog_that_wakes_a_second_worker() {
+        let ms = |ms| Mono(Duration::from_millis(ms));
+        let mut pool = Pool::new(3);
+        (0..12).for_each(|_| push(&mut pool, Purpose::Query));
+        pool.wake(1, ms(0));
+        assert!(pool.start(1, ms(8)).is_some());
+        assert!(pool.finish(1, 0, ms(9)).is_some());
+        assert!(pool.start(1, ms(9)).is_some());
+        assert_eq!(
+            pool.next_wake(ms(9)),
+            Some((ms(12), 2)),
+            "only for a slow call"
+        );
+
+        (0..12).for_each(|_| push(&mut pool, Purpose::Query));
+        assert_eq!(pool.next_wake(ms(9)), Some((ms(9), 2)));
     }
 }

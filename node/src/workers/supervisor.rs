@@ -76,7 +76,7 @@ impl Workers {
         let due = limits.chain(armed).min();
         let mut woken = Vec::new();
         while let Some((_, worker)) = pool.next_wake(now).filter(|(at, _)| *at <= now) {
-            pool.workers[worker].awake = true;
+            pool.wake(worker, now);
             woken.push((worker, pool.workers[worker].generation));
         }
         pool.check_at = pool.first_deadline();

@@ -16,6 +16,8 @@ use crate::data::{
 
 /// Mutations in a batch beyond which the fixed cost of a log entry matters little.
 const LARGE_BATCH: usize = 32;
+/// With fewer concurrent callers than this, waiting for them saves too little.
+const MIN_EXPECTED: usize = 8;
 /// The longest time that a batch stays open, as a multiple of the linger time.
 pub(super) const MAX_LINGERS: u64 = 10;
 
@@ -68,19 +70,37 @@ pub(super) struct Proposed {
 impl Batch {
     /// The time until which the batch waits for more mutations; `None` if it is ready.
     pub(super) fn open_until(&self, pressure: Pressure, linger_ms: u64) -> Option<u64> {
+        let longest = self.opened_ms + MAX_LINGERS * linger_ms;
+        let until = self
+            .pipelined_until(pressure, linger_ms, longest)
+            .max(self.starved_until(pressure.expected, longest));
+        until.filter(|_| self.kind == EntryKind::Mutations)
+    }
+
+    /// On a saturated CPU, pipelining gains nothing, and each entry costs every replica several
+    /// wake-ups and its cached query results. So the batch waits for nearly all callers.
+    fn starved_until(&self, expected: usize, longest: u64) -> Option<u64> {
+        if expected < MIN_EXPECTED {
+            return None;
+        }
+        if self.verdicts.len() < expected - expected / 8 {
+            return Some(longest);
+        }
+        // The estimate misses callers that were reading, so a small batch also waits for a lull.
+        let lull_ms = (self.extended_ms - self.opened_ms) / 3;
+        (self.patches.len() < 2 * LARGE_BATCH).then(|| longest.min(self.extended_ms + lull_ms))
+    }
+
+    fn pipelined_until(&self, pressure: Pressure, linger_ms: u64, longest: u64) -> Option<u64> {
         let size = self.patches.len();
         let idle = pressure.queued == 0 && !pressure.evaluating;
         // With half of the calls in each, one batch replicates while the next is evaluated.
         let large = size >= pressure.queued.max(LARGE_BATCH);
-        // A slow commit or a slow wake-up means a saturated CPU or disk. Small entries add to it.
-        let incomplete = size > 1 && self.verdicts.len() < pressure.expected;
-        let saturated = !large && (pressure.replicating || incomplete);
-        let ready = !saturated && !pressure.replicating && (idle || large);
-        if self.kind != EntryKind::Mutations || ready {
+        if !pressure.replicating && (idle || large) {
             return None;
         }
-        let longest = self.opened_ms + MAX_LINGERS * linger_ms;
-        Some(if saturated {
+        // A slow commit means a saturated CPU or disk. Small entries add to it.
+        Some(if pressure.replicating && !large {
             longest
         } else if pressure.queued > size {
             // Larger batches drain a backlog faster, but a slow mutation must not hold up the rest.
