@@ -36,11 +36,16 @@ mod queue;
 mod types;
 mod waiting;
 
-use batch::{Batch, MAX_LINGERS, Pressure, Proposed, Verdict, mix, overloaded, timed_out};
+use batch::{
+    Batch, MAX_LINGERS, Pressure, Proposed, STARVED_PART, Verdict, mix, overloaded, timed_out,
+};
 use preparing::{Next, Preparations, Preparing, is_mutation};
 use queue::Queue;
 pub use types::*;
 use waiting::Waiting;
+
+/// A stall makes the CPU count as saturated for this multiple of its length.
+const STALL_FACTOR: u64 = 50;
 
 /// Bounds of a lane.
 #[derive(Debug, Clone)]
@@ -137,10 +142,13 @@ impl Lane {
     }
 
     /// Notes how long an idle worker took to start a command. A fifth of the linger time or more
-    /// means that the CPU is saturated, so the next batches stay open longer.
+    /// is a stall. Stalls keep the next batches open longer: one briefly, and for the longest time
+    /// if they take 2% of the time.
     pub fn note_wake_up(&mut self, delay_ms: u64, mono_ms: u64) {
         if delay_ms >= self.linger_ms / 5 {
-            self.starved_until_ms = mono_ms + 5 * MAX_LINGERS * self.linger_ms;
+            let until = self.starved_until_ms.max(mono_ms) + STALL_FACTOR * delay_ms;
+            let limit = mono_ms + 2 * STARVED_PART * MAX_LINGERS * self.linger_ms;
+            self.starved_until_ms = until.min(limit);
         }
     }
 
@@ -508,10 +516,8 @@ impl Lane {
             evaluating: !self.preparing.is_empty(),
             replicating: !self.proposed.is_empty(),
             // A larger batch might never fill, because callers wait for their responses.
-            expected: match now.mono_ms < self.starved_until_ms {
-                true => self.peak_calls,
-                false => 0,
-            },
+            expected: self.peak_calls,
+            starved_until_ms: self.starved_until_ms,
         };
         let until = self.filling.front()?.open_until(pressure, self.linger_ms);
         until.filter(|until| now.mono_ms < *until)

@@ -863,19 +863,21 @@ fn burst(bench: &mut Bench, first: u64, count: u64) -> u64 {
 #[test]
 fn a_starved_node_holds_a_batch_only_for_recent_callers() {
     for (case, delay_ms, pause_ms, before, calls, open_ms) in [
-        ("more callers are expected", 2, 0, 8, 2, 100),
-        ("the first caller is back", 2, 0, 8, 1, 100),
-        ("a large batch, but few of the callers", 2, 0, 200, 40, 100),
-        ("the delay is short", 1, 0, 8, 2, 0),
-        ("the delay was long ago", 2, 500, 8, 2, 0),
-        ("nearly all callers are back", 2, 0, 8, 7, 0),
-        ("there were few callers", 2, 0, 7, 2, 0),
+        ("more callers are expected", 20, 0, 8, 2, 100),
+        ("the first caller is back", 20, 0, 8, 1, 100),
+        ("a large batch, but few of the callers", 20, 0, 200, 40, 100),
+        ("one short stall", 2, 0, 8, 2, 12),
+        ("no stall", 1, 0, 8, 2, 0),
+        ("the stall was a while ago", 20, 840, 8, 2, 20),
+        ("the stall was long ago", 2, 100, 8, 2, 0),
+        ("nearly all callers are back", 20, 0, 8, 7, 0),
+        ("there were few callers", 20, 0, 7, 2, 0),
     ] {
         let mut bench = Bench::new(LaneSettings::default());
         bench.lane = bench.lane.with_linger(10);
         bench.lead(1);
-        bench.lane.note_wake_up(delay_ms, 0);
         burst(&mut bench, 0, before);
+        bench.lane.note_wake_up(delay_ms, bench.now.mono_ms);
         bench.now.mono_ms += pause_ms;
         assert_eq!(burst(&mut bench, 1_000, calls), open_ms, "{case}");
         if calls < 8 {
@@ -889,7 +891,7 @@ fn a_starved_node_closes_a_small_batch_after_a_lull() {
     let mut bench = Bench::new(LaneSettings::default());
     bench.lane = bench.lane.with_linger(10);
     bench.lead(1);
-    bench.lane.note_wake_up(2, 0);
+    (0..10).for_each(|_| bench.lane.note_wake_up(2, 0));
     burst(&mut bench, 0, 8);
     for call in 0..11 {
         bench.now.mono_ms = 3 * call;

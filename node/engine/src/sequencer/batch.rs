@@ -18,6 +18,8 @@ use crate::data::{
 const LARGE_BATCH: usize = 32;
 /// With fewer concurrent callers than this, waiting for them saves too little.
 const MIN_EXPECTED: usize = 8;
+/// A batch waits for at most this fraction of the time for which the CPU counts as saturated.
+pub(super) const STARVED_PART: u64 = 8;
 /// The longest time that a batch stays open, as a multiple of the linger time.
 pub(super) const MAX_LINGERS: u64 = 10;
 
@@ -38,8 +40,9 @@ pub(super) struct Pressure {
     pub(super) evaluating: bool,
     /// Whether an earlier batch is proposed but not applied.
     pub(super) replicating: bool,
-    /// The number of callers worth waiting for; zero unless the CPU is saturated.
+    /// The number of callers worth waiting for on a saturated CPU.
     pub(super) expected: usize,
+    pub(super) starved_until_ms: u64,
 }
 
 /// Validated commands that become one log entry.
@@ -73,16 +76,16 @@ impl Batch {
         let longest = self.opened_ms + MAX_LINGERS * linger_ms;
         let until = self
             .pipelined_until(pressure, linger_ms, longest)
-            .max(self.starved_until(pressure.expected, longest));
+            .max(self.starved_until(pressure, longest));
         until.filter(|_| self.kind == EntryKind::Mutations)
     }
 
     /// On a saturated CPU, pipelining gains nothing, and each entry costs every replica several
     /// wake-ups and its cached query results. So the batch waits for nearly all callers.
-    fn starved_until(&self, expected: usize, longest: u64) -> Option<u64> {
-        if expected < MIN_EXPECTED {
-            return None;
-        }
+    fn starved_until(&self, pressure: Pressure, longest: u64) -> Option<u64> {
+        let expected = Some(pressure.expected).filter(|callers| *callers >= MIN_EXPECTED)?;
+        let starved_ms = pressure.starved_until_ms.checked_sub(self.opened_ms)?;
+        let longest = longest.min(self.opened_ms + starved_ms / STARVED_PART);
         if self.verdicts.len() < expected - expected / 8 {
             return Some(longest);
         }
