@@ -887,6 +887,17 @@ fn a_starved_node_holds_a_batch_only_for_recent_callers() {
 }
 
 #[test]
+fn a_starved_node_still_splits_a_backlog_in_half() {
+    let (mut bench, mut job) = backlogged();
+    bench.lane.note_wake_up(20, 0);
+    for evaluated in 1..=100 {
+        let effects = bench.prepared(job, 10);
+        assert_eq!(proposed(&effects).len(), usize::from(evaluated == 100));
+        job = preparing(&effects).0;
+    }
+}
+
+#[test]
 fn a_starved_node_closes_a_small_batch_after_a_lull() {
     let mut bench = Bench::new(LaneSettings::default());
     bench.lane = bench.lane.with_linger(10);

@@ -84,6 +84,11 @@ impl Batch {
     /// wake-ups and its cached query results. So the batch waits for nearly all callers.
     fn starved_until(&self, pressure: Pressure, longest: u64) -> Option<u64> {
         let expected = Some(pressure.expected).filter(|callers| *callers >= MIN_EXPECTED)?;
+        let small = self.patches.len() < 2 * LARGE_BATCH;
+        // A backlog means that evaluation is the bottleneck. It must go on while this batch replicates.
+        if !small && pressure.queued >= LARGE_BATCH {
+            return None;
+        }
         let starved_ms = pressure.starved_until_ms.checked_sub(self.opened_ms)?;
         let longest = longest.min(self.opened_ms + starved_ms / STARVED_PART);
         if self.verdicts.len() < expected - expected / 8 {
@@ -91,7 +96,7 @@ impl Batch {
         }
         // The estimate misses callers that were reading, so a small batch also waits for a lull.
         let lull_ms = (self.extended_ms - self.opened_ms) / 3;
-        (self.patches.len() < 2 * LARGE_BATCH).then(|| longest.min(self.extended_ms + lull_ms))
+        small.then(|| longest.min(self.extended_ms + lull_ms))
     }
 
     fn pipelined_until(&self, pressure: Pressure, linger_ms: u64, longest: u64) -> Option<u64> {
