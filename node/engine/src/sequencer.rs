@@ -134,7 +134,7 @@ impl Lane {
     }
 
     /// Keeps a batch of mutations open for up to `ms` while other calls are in progress, or ten
-    /// times as long when the group is saturated. A lone call never waits.
+    /// times as long when the group is saturated. A lone call waits only after a stall.
     #[must_use]
     pub fn with_linger(mut self, ms: u64) -> Self {
         self.linger_ms = ms;
