@@ -46,6 +46,8 @@ use waiting::Waiting;
 
 /// A stall makes the CPU count as saturated for this multiple of its length.
 const STALL_FACTOR: u64 = 50;
+/// Queries affect batching once there is an evaluation for this many mutations.
+const MUTATIONS_PER_QUERY: u64 = 16;
 
 /// Bounds of a lane.
 #[derive(Debug, Clone)]
@@ -110,6 +112,10 @@ pub struct Lane {
     starved_until_ms: u64,
     /// The most mutations in progress at once. It decays with each proposal.
     peak_calls: usize,
+    /// Query evaluations since the last proposal.
+    queries: u64,
+    /// Whether there were many of them during the previous batch.
+    querying: bool,
 }
 
 impl Lane {
@@ -130,6 +136,8 @@ impl Lane {
             linger_ms: 0,
             starved_until_ms: 0,
             peak_calls: 0,
+            queries: 0,
+            querying: false,
         }
     }
 
@@ -150,6 +158,11 @@ impl Lane {
             let limit = mono_ms + 2 * STARVED_PART * MAX_LINGERS * self.linger_ms;
             self.starved_until_ms = until.min(limit);
         }
+    }
+
+    /// Notes that the node has evaluated `count` more queries.
+    pub fn note_queries(&mut self, count: u64) {
+        self.queries += count;
     }
 
     /// The number of commands that are being evaluated.
@@ -190,6 +203,9 @@ impl Lane {
     /// Takes one event; says what is to be done, in order.
     pub fn step(&mut self, event: Event, now: Now) -> Vec<Effect> {
         let mut out = Vec::new();
+        // A running worker drains the queue, and only clients' mutations are deferred.
+        let urgent = !self.preparing.is_empty()
+            || matches!(&event, Event::Arrived { work, .. } if !matches!(work, Work::Mutate(_)));
         match event {
             Event::Arrived {
                 ticket,
@@ -234,7 +250,9 @@ impl Lane {
         }
         self.expire(now, &mut out);
         self.propose(now, &mut out);
-        self.admit(now, &mut out);
+        if urgent || self.defers_until(now).is_none() {
+            self.admit(now, &mut out);
+        }
         self.wake(now, &mut out);
         out
     }
@@ -509,17 +527,29 @@ impl Lane {
         }
     }
 
-    /// The time until which the open batch waits for more mutations, if it does.
-    fn lingers_until(&self, now: Now) -> Option<u64> {
-        let pressure = Pressure {
+    fn pressure(&self) -> Pressure {
+        Pressure {
             queued: self.queue.len(),
             evaluating: !self.preparing.is_empty(),
             replicating: !self.proposed.is_empty(),
             // A larger batch might never fill, because callers wait for their responses.
             expected: self.peak_calls,
             starved_until_ms: self.starved_until_ms,
-        };
-        let until = self.filling.front()?.open_until(pressure, self.linger_ms);
+            querying: self.querying,
+        }
+    }
+
+    /// The time until which the open batch waits for more mutations, if it does.
+    fn lingers_until(&self, now: Now) -> Option<u64> {
+        let open = self.filling.front()?;
+        let until = open.open_until(self.pressure(), self.linger_ms);
+        until.filter(|until| now.mono_ms < *until)
+    }
+
+    /// The time until which queued mutations wait to be evaluated together, if they do.
+    fn defers_until(&self, now: Now) -> Option<u64> {
+        let open = self.filling.back()?;
+        let until = open.defers_until(self.pressure(), self.linger_ms);
         until.filter(|until| now.mono_ms < *until)
     }
 
@@ -538,6 +568,8 @@ impl Lane {
             };
             let calls = self.keys.len();
             self.peak_calls = (self.peak_calls * 15 / 16).clamp(calls, 2 * calls);
+            self.querying =
+                mem::take(&mut self.queries) * MUTATIONS_PER_QUERY >= batch.patches.len() as u64;
             out.push(Effect::Propose {
                 term,
                 batch: id,
@@ -616,7 +648,8 @@ impl Lane {
     fn wake(&mut self, now: Now, out: &mut Vec<Effect>) {
         let trim = self.leading.as_ref().map(|l| l.trim_at_ms);
         let trim = trim.filter(|at| *at > now.mono_ms);
-        let times = [self.waiting.first_deadline(), trim, self.lingers_until(now)];
+        let batch = self.defers_until(now).or_else(|| self.lingers_until(now));
+        let times = [self.waiting.first_deadline(), trim, batch];
         let next = times.into_iter().flatten().min();
         let Some(at) = next.filter(|at| *at < u64::MAX) else {
             return;

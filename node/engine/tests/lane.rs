@@ -700,8 +700,8 @@ fn conflicts_narrow_the_lane_and_calm_widens_it() {
     let mut most = open.len();
     assert_eq!(most, 4);
     let mut next = 100;
-    // All of them read and write one record.
-    for _ in 0..40 {
+    // All of them read and write one record. The run ends before concurrency is tried again.
+    for _ in 0..30 {
         let job = open.remove(0);
         let effects = bench.ended(job, writes("hot"), reads(&["hot"]));
         let again = preparations(&effects);
@@ -724,6 +724,26 @@ fn conflicts_narrow_the_lane_and_calm_widens_it() {
         most = open.len();
     }
     assert_eq!(most, 1, "one at a time while they conflict");
+}
+
+#[test]
+fn repeated_conflicts_make_concurrent_evaluation_rare() {
+    let (mut bench, all) = side_by_side(2, &["a", "b"]);
+    let mut open: Vec<JobId> = all.iter().map(|(job, _)| *job).collect();
+    for next in 100..2_100 {
+        let mut effects = bench.ended(open.remove(0), writes("hot"), reads(&["hot"]));
+        for (batch, _) in proposed(&effects) {
+            effects.extend(bench.step(Event::Applied { batch }));
+        }
+        if bench.lane.queued() < 4 {
+            effects.extend(bench.call(2 * next, &format!("k{next}"), "{}"));
+            effects.extend(bench.call(2 * next + 1, &format!("l{next}"), "{}"));
+        }
+        open.extend(preparations(&effects).iter().map(|(job, _)| *job));
+        open.sort();
+    }
+    let conflicts = bench.lane.conflicts();
+    assert!((5..30).contains(&conflicts), "{conflicts} conflicts");
 }
 
 /// A receipt that is judged and recorded through the lane's overlay.
@@ -895,6 +915,73 @@ fn a_starved_node_still_splits_a_backlog_in_half() {
         assert_eq!(proposed(&effects).len(), usize::from(evaluated == 100));
         job = preparing(&effects).0;
     }
+}
+
+/// A starved sequencer whose previous batch had `callers` callers and `queries` queries beside it.
+fn starved(callers: u64, queries: u64) -> Bench {
+    let mut bench = Bench::new(LaneSettings::default());
+    bench.lane = bench.lane.with_linger(10);
+    bench.lead(1);
+    bench.lane.note_wake_up(40, 0);
+    bench.lane.note_queries(queries);
+    // With the CPU saturated from the start, all callers share one batch.
+    burst(&mut bench, 0, callers);
+    bench
+}
+
+#[test]
+fn a_starved_node_that_serves_queries_keeps_a_backlog_in_one_batch() {
+    // Half of the calls without queries, and seven eighths with them.
+    for (queries, expected) in [(0, 80), (50, 140)] {
+        let mut bench = starved(16, queries);
+        let (mut job, ..) = preparing(&bench.call(1_000, "first", "{}"));
+        for call in 1..160 {
+            bench.call(1_000 + call, &format!("next-{call}"), "{}");
+        }
+        for evaluated in 1..=expected {
+            let effects = bench.prepared(job, 10);
+            assert_eq!(proposed(&effects).len(), usize::from(evaluated == expected));
+            job = preparing(&effects).0;
+        }
+    }
+}
+
+#[test]
+fn a_starved_node_that_serves_queries_evaluates_mutations_together() {
+    let call =
+        |bench: &mut Bench, n: u64| preparations(&bench.call(100 + n, &format!("k{n}"), "{}"));
+    // An open batch of one mutation, and a second one that has just arrived.
+    let opened = |queries| {
+        let mut bench = starved(16, queries);
+        let first = call(&mut bench, 0)[0].0;
+        assert!(bench.prepared(first, 10).is_empty());
+        let started = call(&mut bench, 1).len();
+        (bench, started)
+    };
+    assert_eq!(opened(0).1, 1, "without queries, nothing is deferred");
+
+    let (mut bench, started) = opened(4);
+    assert_eq!(started, 0);
+    assert!((2..13).all(|n| call(&mut bench, n).is_empty()));
+    let mut job = call(&mut bench, 13)[0].0;
+    while bench.lane.queued() > 0 {
+        job = preparing(&bench.prepared(job, 10)).0;
+    }
+
+    let (mut bench, _) = opened(4);
+    let opened_ms = bench.now.mono_ms;
+    for (waited_ms, started) in [(89, 0), (90, 1)] {
+        bench.now.mono_ms = opened_ms + waited_ms;
+        assert_eq!(preparations(&bench.step(Event::Deadline)).len(), started);
+    }
+
+    let (mut bench, _) = opened(4);
+    let effects = bench.step(Event::Arrived {
+        ticket: Ticket(999),
+        work: Work::Mark(Mark::Formed),
+        deadline_ms: 10_000,
+    });
+    assert_eq!(preparations(&effects).len(), 1, "other work ends the wait");
 }
 
 #[test]

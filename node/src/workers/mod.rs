@@ -58,6 +58,8 @@ struct Inner {
     supervisor: Once,
     /// Wakes the supervisor.
     changed: Notify,
+    /// Queries submitted since the last [`Workers::take_queries`].
+    queries: AtomicU64,
     stuck: AtomicU64,
     exhausted: Notify,
 }
@@ -95,6 +97,7 @@ impl Workers {
             pool: Mutex::new(Pool::new(count)),
             desks: (0..count).map(|_| Arc::default()).collect(),
             entropy: Arc::new(Mutex::new(env.seeds.child("application crypto").rng())),
+            queries: AtomicU64::new(0),
             stuck: AtomicU64::new(0),
             supervisor: Once::new(),
             changed: Notify::new(),
@@ -135,6 +138,11 @@ impl Workers {
         let pool = self.0.pool.lock();
         pool.waiting(Purpose::Query, 0)
             .max(pool.waiting(Purpose::Mutation, 0))
+    }
+
+    /// The number of queries submitted since the previous call.
+    pub(crate) fn take_queries(&self) -> u64 {
+        self.0.queries.swap(0, Ordering::Relaxed)
     }
 
     /// Threads that did not stop at their deadline, since the start.
@@ -290,6 +298,9 @@ impl Workers {
         let env = &self.0.env;
         let start = || env.tasks.spawn("workers", self.clone().supervise());
         self.0.supervisor.call_once(start);
+        if request.purpose == Purpose::Query {
+            self.0.queries.fetch_add(1, Ordering::Relaxed);
+        }
         let mut scope = request.scope;
         let work: Work =
             Box::new(move |isolates, deadline| Box::new(scope.run(|| work(isolates, deadline))));

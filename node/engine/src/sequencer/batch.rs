@@ -43,6 +43,15 @@ pub(super) struct Pressure {
     /// The number of callers worth waiting for on a saturated CPU.
     pub(super) expected: usize,
     pub(super) starved_until_ms: u64,
+    /// Whether the node also evaluates queries, whose cached results each entry may invalidate.
+    pub(super) querying: bool,
+}
+
+impl Pressure {
+    /// The number of callers that a batch waits for on a saturated CPU.
+    fn wanted(&self) -> Option<usize> {
+        (self.expected >= MIN_EXPECTED).then(|| self.expected - self.expected / 8)
+    }
 }
 
 /// Validated commands that become one log entry.
@@ -80,18 +89,33 @@ impl Batch {
         until.filter(|_| self.kind == EntryKind::Mutations)
     }
 
+    /// The time until which queued mutations wait, so that a single wake-up of the worker evaluates
+    /// them all. They wait only while this batch would stay open even with them.
+    pub(super) fn defers_until(&self, pressure: Pressure, linger_ms: u64) -> Option<u64> {
+        let incomplete = self.verdicts.len() + pressure.queued < pressure.wanted()?;
+        // Without queries, the CPU would idle meanwhile. Many callers arrive in large bursts anyway.
+        let worthwhile = pressure.querying && pressure.expected <= 4 * LARGE_BATCH;
+        if self.kind != EntryKind::Mutations || !incomplete || !worthwhile {
+            return None;
+        }
+        let longest = self.opened_ms + MAX_LINGERS * linger_ms;
+        self.starved_until(pressure, longest)?
+            .checked_sub(linger_ms)
+    }
+
     /// On a saturated CPU, pipelining gains nothing, and each entry costs every replica several
     /// wake-ups and its cached query results. So the batch waits for nearly all callers.
     fn starved_until(&self, pressure: Pressure, longest: u64) -> Option<u64> {
-        let expected = Some(pressure.expected).filter(|callers| *callers >= MIN_EXPECTED)?;
+        let wanted = pressure.wanted()?;
         let small = self.patches.len() < 2 * LARGE_BATCH;
-        // A backlog means that evaluation is the bottleneck. It must go on while this batch replicates.
-        if !small && pressure.queued >= LARGE_BATCH {
+        // With only writes, a backlog means that evaluation is the bottleneck. It must go on while
+        // this batch replicates.
+        if !small && pressure.queued >= LARGE_BATCH && !pressure.querying {
             return None;
         }
         let starved_ms = pressure.starved_until_ms.checked_sub(self.opened_ms)?;
         let longest = longest.min(self.opened_ms + starved_ms / STARVED_PART);
-        if self.verdicts.len() < expected - expected / 8 {
+        if self.verdicts.len() < wanted {
             return Some(longest);
         }
         // The estimate misses callers that were reading, so a small batch also waits for a lull.

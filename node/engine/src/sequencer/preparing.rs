@@ -8,8 +8,10 @@ use std::{collections::VecDeque, sync::Arc};
 use super::{Drawn, JobId, Prepared, Work};
 use crate::{data::view::Patch, txn::reads::ReadSet};
 
-/// Works certified without a conflict after which one more is prepared at a time.
+/// Commands validated without a conflict before one more is evaluated concurrently.
 const CALM: usize = 16;
+/// Each return to serial evaluation doubles that number, up to this limit.
+const MAX_CALM: usize = 1_024;
 
 /// A work under preparation.
 #[derive(Debug)]
@@ -43,7 +45,10 @@ pub(super) struct Preparations {
     /// How many are prepared side by side now: halved by a conflict, so that a crowd on one
     /// record is prepared once each.
     width: usize,
+    /// Commands validated since the last conflict or increase of `width`.
     calm: usize,
+    /// The value of `calm` at which serial evaluation ends.
+    backoff: usize,
     conflicts: u64,
 }
 
@@ -58,6 +63,7 @@ impl Preparations {
             most,
             width: most,
             calm: 0,
+            backoff: CALM,
             conflicts: 0,
         }
     }
@@ -114,6 +120,9 @@ impl Preparations {
         let replay = matches!(outcome, Prepared::Answer(_));
         if !replay && self.conflicts_with(front.seen, reads.as_deref()) {
             self.conflicts += 1;
+            if matches!(self.width, 2 | 3) {
+                self.backoff = (2 * self.backoff).min(MAX_CALM);
+            }
             (self.width, self.calm) = ((self.width / 2).max(1), 0);
             let certified = self.certified;
             let front = self.all.front_mut()?;
@@ -122,7 +131,11 @@ impl Preparations {
             return Some(Next::Again(front.job, front.work.clone(), front.drawn));
         }
         self.calm += 1;
-        if self.calm >= CALM {
+        if self.width > 1 && self.all.len() > 1 {
+            // Concurrent evaluation succeeded.
+            self.backoff = (self.backoff * 15 / 16).max(CALM);
+        }
+        if self.calm >= if self.width == 1 { self.backoff } else { CALM } {
             (self.width, self.calm) = ((self.width + 1).min(self.most), 0);
         }
         let mut front = self.all.pop_front()?;

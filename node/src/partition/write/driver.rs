@@ -149,6 +149,7 @@ impl Driver {
             wall_ms: clock.wall_ms(),
         };
         let before = self.lane.conflicts();
+        self.lane.note_queries(self.parts.workers.take_queries());
         for effect in self.lane.step(event, now) {
             self.run_effect(effect)?;
         }
