@@ -17,6 +17,8 @@ use crate::{
 };
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
+/// Between full scans of the cgroup hierarchy, a poll reads only the tightest memory limit.
+const POLLS_PER_SCAN: u32 = 5;
 /// Workers are added only while all heaps fit in this fraction of the memory limit.
 const HEAPS_PART: u64 = 4;
 
@@ -88,10 +90,16 @@ impl Policy {
 /// Keeps the caches within the memory limit. Returns when that takes a restart.
 pub(crate) async fn follow(service: &Service, host: &Host, policy: Policy) {
     let mut rejected = None;
-    loop {
+    let mut cgroup: Option<Cgroup> = None;
+    for poll in (0..POLLS_PER_SCAN).cycle() {
         service.env.tick(POLL_EVERY).await;
+        let unchanged = |known: &Cgroup| known.current_limit_bytes(host) == known.limit_bytes();
+        if poll > 0 && cgroup.as_ref().is_none_or(unchanged) {
+            continue;
+        }
+        cgroup = Cgroup::find(host);
         // Without a readable cgroup, keep the plan rather than assume the host's memory.
-        let measured = || Some(memory_limit(host, Some(&Cgroup::find(host)?))?.0);
+        let measured = || Some(memory_limit(host, Some(cgroup.as_ref()?))?.0);
         let running = service.sizing.lock().plan;
         let Some((limit, running)) = policy.memory_limit_bytes.or_else(measured).zip(running)
         else {

@@ -12,8 +12,9 @@ use crate::{
     env::{Fatal, Mono},
 };
 
-/// How often the verdict is made.
+/// How often readiness is checked while the node is not ready, and while it is.
 const EVERY: Duration = Duration::from_millis(200);
+const READY_EVERY: Duration = Duration::from_secs(1);
 /// The core answers within this, or it is not alive.
 const ALIVE_LIMIT: Duration = Duration::from_secs(5);
 
@@ -105,20 +106,21 @@ pub(super) fn judge(
 }
 
 impl Front {
-    /// Makes the verdict anew until the node stops.
+    /// Updates the verdict until the node stops.
     pub(super) async fn judge_readiness(self) -> Result<(), Fatal> {
         let inner = &self.0;
         let mut lag = Lag::default();
         loop {
+            let ready = **inner.verdict.load() == Verdict::Ready;
             tokio::select! {
-                () = inner.env.tick(EVERY) => {}
+                () = inner.env.tick(if ready { READY_EVERY } else { EVERY }) => {}
                 () = inner.env.tasks.stopping() => return Ok(()),
             }
             self.judge_now(&mut lag);
         }
     }
 
-    fn judge_now(&self, lag: &mut Lag) {
+    pub(super) fn judge_now(&self, lag: &mut Lag) {
         let inner = &self.0;
         let leaving = inner.leaving.load(std::sync::atomic::Ordering::Relaxed);
         let last = inner.verdict.load_full();

@@ -217,6 +217,7 @@ impl Front {
             }
         }
         self.0.leaving.store(true, Ordering::Relaxed);
+        self.judge_now(&mut health::Lag::default());
         self.0.env.sleep(self.0.settings.stop_grace).await;
         *stopped = true;
     }

@@ -171,6 +171,26 @@ impl Pool {
         (worker.awake, worker.woken) = (true, Some(now));
     }
 
+    /// The earliest check that the workers can need once they start the queued jobs. Planning it
+    /// in advance saves them from waking the supervisor.
+    pub fn foreseen_check(&self, now: Mono) -> Option<Mono> {
+        let check = |purpose| {
+            let jobs = &self.queues[purpose as usize].jobs;
+            let is_free = |(_, w): &(usize, &Worker)| w.awake && w.running.is_none();
+            let free = self.serving(purpose).filter(is_free).count();
+            let limit = Duration::from_millis(jobs.front().filter(|_| free > 0)?.wall.ms);
+            let behind = jobs.len() > free && self.serving(purpose).any(|(_, w)| !w.awake);
+            Some(
+                now + if behind {
+                    PATIENCE + self.wake_up
+                } else {
+                    limit
+                },
+            )
+        };
+        PURPOSES.into_iter().filter_map(check).min()
+    }
+
     /// Moves the supervisor's next check up to `due` or the next wake-up; true if it moved.
     pub fn advance_check(&mut self, due: Option<Mono>, now: Mono) -> bool {
         let wake = self.next_wake(now).map(|(at, _)| at);
@@ -248,6 +268,21 @@ mod tests {
         let later = now + Duration::from_millis(1);
         assert!(pool.finish(1, 0, later).is_some());
         assert_eq!(pool.next_wake(later), Some((later, 2)), "a backlog");
+    }
+
+    #[test]
+    fn a_woken_worker_need_not_wake_the_supervisor() {
+        let ms = |ms| Mono(Duration::from_millis(ms));
+        for (jobs, expected) in [(1, ms(1_000)), (2, ms(0) + PATIENCE)] {
+            let mut pool = Pool::new(3);
+            (0..jobs).for_each(|_| push(&mut pool, Purpose::Query));
+            pool.wake(1, ms(0));
+            pool.check_at = pool.foreseen_check(ms(0));
+            assert_eq!(pool.check_at, Some(expected));
+            assert!(pool.start(1, ms(1)).is_some());
+            assert!(!pool.advance_check(Some(ms(1_001)), ms(1)));
+            assert_eq!(pool.foreseen_check(ms(1)), None);
+        }
     }
 
     #[test]

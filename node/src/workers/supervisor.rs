@@ -79,7 +79,8 @@ impl Workers {
             pool.wake(worker, now);
             woken.push((worker, pool.workers[worker].generation));
         }
-        pool.check_at = pool.first_deadline();
+        let checks = [pool.first_deadline(), pool.foreseen_check(now)];
+        pool.check_at = checks.into_iter().flatten().min();
         pool.advance_check(due, now);
         let next = pool.check_at;
         drop(pool);

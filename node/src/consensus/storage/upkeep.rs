@@ -17,8 +17,10 @@ use crate::{
 
 use super::{log::FlushedLog, space::Space, state::StateStore, unarchived::Unarchived};
 
-/// How often the log's size is looked at.
+/// How often a log above its limit is examined.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// A smaller log is examined after each apply, and this often because its size can change later.
+const SMALL_LOG_EVERY: Duration = Duration::from_secs(1);
 /// A snapshot that takes longer is asked for again.
 const SNAPSHOT_LIMIT: Duration = Duration::from_secs(30);
 /// Entries always kept behind the snapshot, for followers that are a little behind.
@@ -77,7 +79,7 @@ impl Purge {
     async fn run(self) -> Result<(), Fatal> {
         loop {
             tokio::select! {
-                () = self.env.tick(LOOK_EVERY) => {}
+                () = self.due() => {}
                 () = self.env.tasks.stopping() => return Ok(()),
             }
             let bytes = self.log.reader().log_bytes();
@@ -92,6 +94,20 @@ impl Purge {
                 () = self.env.tasks.stopping() => return Ok(()),
             }
         }
+    }
+
+    /// Waits until the log has reached its limit, and then for the next tick.
+    async fn due(&self) {
+        let mut applied = self.state.applied();
+        let mut tick = self.env.tick(SMALL_LOG_EVERY);
+        while self.log.reader().log_bytes() < self.after_bytes {
+            tokio::select! {
+                biased;
+                () = &mut tick => tick = self.env.tick(SMALL_LOG_EVERY),
+                Ok(()) = applied.changed() => {}
+            }
+        }
+        self.env.tick(LOOK_EVERY).await;
     }
 
     /// The last entry that the backup archive no longer needs; `None` if it needs them all.
