@@ -14,6 +14,8 @@ use crate::report::{Metric, Values};
 use crate::systems::{Client, Counters, Group};
 use crate::workload::{Call, Operation};
 
+mod alternating;
+
 /// A distribution of durations, with three significant digits.
 pub struct Latencies(Histogram<u64>);
 

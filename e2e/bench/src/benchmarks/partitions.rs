@@ -66,15 +66,18 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
             operation,
             KEYS_PER_SHARD * if all { tenants as u32 } else { 1 },
         );
-        for _ in 0..options.rounds_or(9) {
+        // A write run must span many checkpoints.
+        let long = operation == Operation::Write && all;
+        let duration = options.duration() * if long { options.size(4, 1) } else { 1 };
+        for _ in 0..options.rounds_or(3) {
+            let mut sides = Vec::new();
             for database in &databases {
-                samples.add(
-                    case,
-                    database.label,
-                    database.measure(load, options.duration() / 3).await?,
-                );
+                sides.push((&database.group, database.connect(load.clients).await?));
             }
-            databases.reverse();
+            let measured = load.alternate(sides, duration).await?;
+            for (database, values) in databases.iter().zip(measured) {
+                samples.add(case, database.label, values);
+            }
         }
     }
     Ok(())
@@ -154,16 +157,10 @@ impl Database {
         ]))
     }
 
-    async fn measure(&self, load: Load, duration: Duration) -> Result<Values> {
-        let clients = Http::connect_many(self.group.ports[0], Protocol::H2c, load.clients).await?;
-        let clients = clients
-            .into_iter()
-            .map(|http| Client::Sharded(http, self.shards.clone()));
-        let mut values = load
-            .measure_with(&self.group, 0, clients.collect(), duration)
-            .await?;
-        values.retain(|metric, _| metric.is_basic());
-        Ok(values)
+    async fn connect(&self, count: usize) -> Result<Vec<Client>> {
+        let all = Http::connect_many(self.group.ports[0], Protocol::H2c, count).await?;
+        let client = |http| Client::Sharded(http, self.shards.clone());
+        Ok(all.into_iter().map(client).collect())
     }
 }
 

@@ -1,0 +1,81 @@
+//! Comparison of single nodes in short turns, so that changes in the machine's speed affect all alike.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+
+use super::{Load, Tally};
+use crate::host::usage::{self, Usage};
+use crate::report::{Metric, Values};
+use crate::systems::{Client, Group};
+
+/// Short enough that a waiting node does not start an idle checkpoint.
+const TURN: Duration = Duration::from_millis(200);
+
+impl Load {
+    /// Loads each one-node group for `duration`, after a warm-up of a fifth of that. A node's CPU
+    /// time includes its background work during the other nodes' turns.
+    pub async fn alternate(
+        self,
+        mut sides: Vec<(&Group, Vec<Client>)>,
+        duration: Duration,
+    ) -> Result<Vec<Values>> {
+        let mut counters = Vec::new();
+        let warm_up = self.take_turns(&mut sides, duration / 5).await?;
+        for (group, clients) in &mut sides {
+            counters.push(group.counters(0, clients).await?);
+        }
+        let before = cpu_seconds(&sides)?;
+        let measured = self.take_turns(&mut sides, duration).await?;
+        let after = cpu_seconds(&sides)?;
+
+        let mut all = Vec::new();
+        for (at, (group, clients)) in sides.iter_mut().enumerate() {
+            let (tally, elapsed) = &measured[at];
+            let calls = tally.latencies.0.len() as f64;
+            ensure!(calls > 0.0, "every call to {} failed", group.system.name());
+            self.counted(&counters[at], &group.counters(0, clients).await?, calls)?;
+            let failed = warm_up[at].0.failed + tally.failed;
+            let resident = usage::resident_mib(&group.processes[0])?;
+            let mut values = tally.latencies.values();
+            values.extend([
+                (Metric::CallsPerSecond, calls / elapsed.as_secs_f64()),
+                (Metric::Failed, f64::from(failed)),
+                (
+                    Metric::ServerMicrosPerCall,
+                    (after[at] - before[at]) * 1e6 / calls,
+                ),
+                (Metric::ResidentMib, resident),
+            ]);
+            all.push(values);
+        }
+        Ok(all)
+    }
+
+    /// Returns each side's calls and the total length of its turns.
+    async fn take_turns(
+        self,
+        sides: &mut [(&Group, Vec<Client>)],
+        duration: Duration,
+    ) -> Result<Vec<(Tally, Duration)>> {
+        let mut totals: Vec<(Tally, Duration)> = sides.iter().map(|_| Default::default()).collect();
+        for _ in 0..duration.div_duration_f64(TURN).ceil() as u32 {
+            for ((_, clients), (total, elapsed)) in sides.iter_mut().zip(&mut totals) {
+                let start = Instant::now();
+                let turn = self.drive(clients, TURN).await?;
+                *elapsed += start.elapsed();
+                total.latencies.0.add(&turn.latencies.0)?;
+                total.failed += turn.failed;
+            }
+        }
+        Ok(totals)
+    }
+}
+
+fn cpu_seconds(sides: &[(&Group, Vec<Client>)]) -> Result<Vec<f64>> {
+    let usage = |group: &Group| Usage::now(&group.processes, group.directory.path());
+    sides
+        .iter()
+        .map(|(group, _)| Ok(usage(group)?.server))
+        .collect()
+}
