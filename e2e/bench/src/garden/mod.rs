@@ -17,7 +17,7 @@ mod workload;
 use anyhow::{Context, Result};
 
 use crate::options::Options;
-use crate::report::{Measurement, Metric, Samples, find, targets::Check};
+use crate::report::{Measurement, Metric, Samples, Values, find, targets::Check};
 use crate::systems::System;
 use results::Garden;
 use settings::{Routing, Settings};
@@ -29,6 +29,7 @@ const DIRECT: &str = "direct";
 const PROXIED: &str = "proxied";
 const ONE_GROUP: &str = "one group";
 const KEY_VALUE: &str = "key-value";
+const RATIOS: &str = "direct / one group";
 
 /// Runs the main workload, then the comparisons, each on a new cluster.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
@@ -72,9 +73,18 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
     };
     // The runs take turns, so that a change in the machine's speed affects both sides of a ratio.
     let comparisons = comparisons(&settings);
-    for round in 0..options.rounds() {
+    for round in 0..options.rounds_or(5) {
+        let mut direct = None;
         for (name, settings) in &comparisons {
             let run = measure(samples, name, settings.clone()).await?;
+            match (*name, direct.take()) {
+                (DIRECT, _) => direct = Some(run.values()),
+                (ONE_GROUP, Some(direct)) => {
+                    let ratios = ratios(&direct, &run.values());
+                    samples.add(RATIOS, System::Flower.name(), ratios);
+                }
+                _ => {}
+            }
             if round == 0 || !run.errors().is_empty() {
                 garden.comparisons.push(run);
             }
@@ -92,6 +102,16 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
             .push([name.into(), cluster::sha256(&read(&path)?)]);
     }
     Ok(garden)
+}
+
+/// Compares consecutive runs. Two medians could come from rounds with different machine speeds.
+fn ratios(all: &Values, one: &Values) -> Values {
+    let pairs = [
+        (Metric::GoodputRatio, Metric::CallsPerSecond),
+        (Metric::CoreSecondRatio, Metric::CallsPerCoreSecond),
+    ];
+    let divide = |(ratio, metric)| Some((ratio, all.get(&metric)? / one.get(&metric)?));
+    pairs.into_iter().filter_map(divide).collect()
 }
 
 /// The runs without leader kills, at the same rate of orders. The last puts all tenants,
@@ -162,15 +182,15 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
         }
     }
     for (title, metric) in [
-        ("Goodput, all groups", Metric::CallsPerSecond),
+        ("Goodput, all groups", Metric::GoodputRatio),
         (
             "Calls per server core-second, all groups",
-            Metric::CallsPerCoreSecond,
+            Metric::CoreSecondRatio,
         ),
     ] {
-        if let direct @ Some(_) = get(DIRECT, metric) {
-            checks
-                .push(Check::at_least(title, direct, 0.7).times(ONE_GROUP, get(ONE_GROUP, metric)));
+        if get(DIRECT, Metric::CallsPerSecond).is_some() {
+            let ratio = Check::at_least(title, get(RATIOS, metric), 0.7);
+            checks.push(ratio.times(ONE_GROUP, Some(1.0)));
         }
     }
     checks

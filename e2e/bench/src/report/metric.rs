@@ -10,6 +10,10 @@ pub enum Metric {
     CallsPerSecond,
     /// Successful calls per second of CPU time on all replicas.
     CallsPerCoreSecond,
+    /// One run's calls per second, divided by those of the next run.
+    GoodputRatio,
+    /// The same for calls per core-second.
+    CoreSecondRatio,
     /// Duration of an event.
     Seconds,
     /// Range of the rate or duration over the rounds, relative to the median.
@@ -76,6 +80,8 @@ impl Metric {
         match self {
             Self::CallsPerSecond => "Calls/s",
             Self::CallsPerCoreSecond => "Calls/core-s",
+            Self::GoodputRatio => "Goodput ratio",
+            Self::CoreSecondRatio => "Calls/core-s ratio",
             Self::Seconds => "Seconds",
             Self::SpreadPercent => "Spread %",
             Self::P50Ms => "p50 ms",
