@@ -10,6 +10,7 @@ mod keys;
 mod lifecycle;
 mod records;
 mod rollout;
+pub(crate) mod shards;
 #[cfg(test)]
 mod tests;
 mod view;

@@ -121,10 +121,13 @@ impl Move<'_> {
             let page = Records::page(&*service.consensus.view(), &self.partition, cursor.as_ref());
             let page = service.stored(page)?;
             cursor = page.cursor();
+            match page.is_empty() {
+                true => tokio::task::yield_now().await,
+                false => self.send(page).await?,
+            }
             if cursor.is_none() {
                 break;
             }
-            self.send(page).await?;
             if changes.backlog() > BACKLOG_KEYS {
                 self.catch_up(&changes).await?;
             }

@@ -23,6 +23,7 @@ use crate::{
     deploy::{self, Deployment},
     derived::{Cell, CellId},
     error::ViewError,
+    partition::owner_of,
     txn::receipt::{self, Ended},
 };
 
@@ -232,6 +233,8 @@ impl Exporter {
                 Some(Line::Row(row_line(key, value)?))
             }
             Part::Rows => None,
+            // Another partition's receipt.
+            Part::Receipts if value.is_empty() => None,
             Part::Receipts => {
                 self.counts.receipts += 1;
                 Some(Line::Receipt(receipt_line(key, value)?))
@@ -316,9 +319,9 @@ fn row_line(key: &[u8], value: &[u8]) -> Result<wire::Row, ViewError> {
 
 fn receipt_line(key: &[u8], value: &[u8]) -> Result<wire::Receipt, ViewError> {
     let bad = || damaged("the key of a receipt");
-    let text = std::str::from_utf8(key).map_err(|_| bad())?;
-    let mut parts = text.splitn(3, '\0').skip(1);
-    let (subject, key) = parts.next().zip(parts.next()).ok_or_else(bad)?;
+    let (_, rest) = owner_of(Space::Receipts, key).ok_or_else(bad)?;
+    let text = std::str::from_utf8(rest).map_err(|_| bad())?;
+    let (subject, key) = text.split_once('\0').ok_or_else(bad)?;
     let receipt = receipt::Receipt::decode(value)?;
     Ok(wire::Receipt {
         subject: subject.to_owned(),

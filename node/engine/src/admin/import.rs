@@ -119,12 +119,14 @@ pub fn imported(view: &dyn View) -> Result<Option<String>, ViewError> {
     Ok(found.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
 }
 
-/// Whether a database holds neither rows nor receipts.
+/// Whether a database holds neither rows nor receipts. A named partition may hold receipts, because
+/// searching its shard for one would hold up the group's writes.
 ///
 /// # Errors
 /// When the state cannot be read.
 pub fn is_empty(view: &dyn View) -> Result<bool, ViewError> {
-    for space in [Space::Data, Space::Receipts] {
+    let receipts = (!view.is_named_partition()).then_some(Space::Receipts);
+    for space in [Space::Data].into_iter().chain(receipts) {
         let all = KeyRange::of_prefix(b"");
         let mut found = false;
         let (from, to) = (all.from.as_ref(), all.to.as_ref());

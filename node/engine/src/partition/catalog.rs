@@ -138,6 +138,8 @@ pub enum List<'a> {
     Unswept,
     /// Has left the group, but its data has not been removed yet.
     Unpurged,
+    /// Is being purged, with the last key of its receipt shard that has been examined.
+    Purging,
     /// Is moving to another group.
     Leaving,
     /// Has a partial copy in this other group, with the epoch of the aborted move.
@@ -157,6 +159,7 @@ impl List<'_> {
             Self::Failed => (b"#f", b""),
             Self::Unswept => (b"#s", b""),
             Self::Unpurged => (b"#p", b""),
+            Self::Purging => (b"#q", b""),
             Self::Leaving => (b"#l", b""),
             Self::Abandoned(group) => (b"#a", &group.0.to_be_bytes()),
             Self::Users(hash) => (b"#u", hash),

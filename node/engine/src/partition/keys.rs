@@ -2,6 +2,7 @@
 //!
 //! In the data spaces, the leading `_\0` becomes `NAME\0`. Metadata and deployment keys have no
 //! such prefix, so named partitions put `/NAME\0` before them. The keys of `_` do not change.
+//! [`shards`] describes the keys of receipts.
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -9,6 +10,7 @@ use smallvec::SmallVec;
 use super::{
     Partition,
     catalog::{List, TENANCIES},
+    shards,
 };
 use crate::{
     Patch, PatchBuilder, ReadSet, Space, View, ViewError, Write,
@@ -40,6 +42,7 @@ pub fn owner_of(space: Space, key: &[u8]) -> Option<(&str, &[u8])> {
     let key = match space {
         Space::ReceiptsByAge => return None,
         Space::Meta | Space::Deploy => key.strip_prefix(b"/")?,
+        Space::Receipts => shards::unprefixed(key),
         _ => key,
     };
     let end = key.iter().position(|byte| *byte == 0)?;
@@ -75,7 +78,25 @@ pub(super) fn join<const N: usize>(parts: [&[u8]; N]) -> Key {
 impl Partition {
     /// A stored key of a named partition; the inverse of [`owner_of`].
     pub(super) fn prefixed(&self, space: Space, rest: &[u8]) -> Vec<u8> {
-        self.joined(space, b"\0", rest).into_vec()
+        match space {
+            Space::Receipts => shards::key(self.name(), rest),
+            _ => self.joined(space, b"\0", rest),
+        }
+        .into_vec()
+    }
+
+    /// The exclusive bounds of a named partition's stored keys. For receipts, the range also holds
+    /// those of other partitions.
+    pub(super) fn range(&self, space: Space) -> [Key; 2] {
+        match space {
+            Space::Receipts => shards::bounds(self.name()),
+            _ => [self.joined(space, b"\0", b""), self.end(space)],
+        }
+    }
+
+    /// Whether a stored key belongs to this partition.
+    pub fn owns(&self, space: Space, key: &[u8]) -> bool {
+        owner_of(space, key).is_some_and(|(name, _)| name == self.name())
     }
 
     #[inline]
@@ -114,7 +135,7 @@ impl Partition {
             Space::Meta if GROUP_META.contains(&key) => None,
             Space::Deploy if key.starts_with(layout::SHARED) => None,
             // A mutation's receipt already has the right partition; an imported one has `_`.
-            Space::Receipts if !key.starts_with(ROOT_START) => None,
+            Space::Receipts => Some(shards::key(self.name(), key.strip_prefix(ROOT_START)?)),
             Space::ReceiptsByAge => {
                 let (time, receipt) = key.split_at(key.len().min(8));
                 Some(join([time, &self.key(Space::Receipts, receipt)?]))

@@ -11,6 +11,8 @@ use crate::{Direction, Space, View, ViewError, Write, deploy::layout, txn::recei
 /// A batch is full at either limit.
 const BATCH_BYTES: usize = 256 << 10;
 const BATCH_KEYS: usize = 2_048;
+/// Skipping other partitions' receipts counts toward the size limit at this discount.
+const SKIP_DISCOUNT: usize = 4;
 
 /// A batch of records or deletions, keyed without the partition's prefix. The receipt expiry
 /// index and the group's lists are derived from them on arrival.
@@ -21,13 +23,15 @@ pub struct Records {
     bundles: Vec<(Bytes, Bytes)>,
     #[serde(skip)]
     bytes: usize,
+    #[serde(skip)]
+    cursor: Option<Cursor>,
 }
 
-/// The last key of a batch.
+/// The last stored key that a page examined.
 pub type Cursor = (Space, Bytes);
 
 impl Records {
-    /// The records after `after`; empty at the end.
+    /// The next records after `after`. A page can be empty even if it is not the last.
     ///
     /// # Errors
     /// If the state cannot be read.
@@ -36,21 +40,39 @@ impl Records {
         partition: &Partition,
         after: Option<&Cursor>,
     ) -> Result<Self, ViewError> {
+        let starts = Space::ALL.into_iter().filter_map(|space| match after {
+            Some((last, _)) if *last > space => None,
+            Some((last, key)) if *last == space => Some((space, Some(&key[..]))),
+            _ => Some((space, None)),
+        });
+        Self::read(view, partition, starts)
+    }
+
+    /// Reads each space from its start or after a stored key, until the batch is full.
+    fn read<'a>(
+        view: &dyn View,
+        partition: &Partition,
+        starts: impl Iterator<Item = (Space, Option<&'a [u8]>)>,
+    ) -> Result<Self, ViewError> {
         let mut batch = Self::default();
-        for space in Space::ALL {
-            let start = match after {
-                _ if space == Space::ReceiptsByAge || batch.is_full() => continue,
-                Some((last, _)) if *last > space => continue,
-                Some((last, key)) if *last == space => partition.prefixed(space, key),
-                _ => partition.prefixed(space, b""),
-            };
-            let (end, mut result) = (partition.end(space), Ok(()));
-            let (from, to) = (Bound::Excluded(&start[..]), Bound::Excluded(&end[..]));
+        for (space, after) in starts.filter(|(space, _)| *space != Space::ReceiptsByAge) {
+            let ([start, end], mut result) = (partition.range(space), Ok(()));
+            let [from, to] = [after.unwrap_or(&start), &end].map(Bound::Excluded);
             view.scan(space, from, to, Direction::Forward, &mut |key, value| {
-                result = batch.push(view, space, key, Some(Bytes::copy_from_slice(value)));
+                if partition.owns(space, key) {
+                    result = batch.push(view, space, key, Some(Bytes::copy_from_slice(value)));
+                } else {
+                    batch.bytes += (key.len() + value.len()) / SKIP_DISCOUNT;
+                }
+                if batch.is_full() {
+                    batch.cursor = Some((space, Bytes::copy_from_slice(key)));
+                }
                 result.is_ok() && !batch.is_full()
             })?;
             result?;
+            if batch.is_full() {
+                break;
+            }
         }
         Ok(batch)
     }
@@ -69,11 +91,14 @@ impl Records {
         Ok(batch)
     }
 
-    /// Where the next page starts; `None` if this one is empty.
+    /// Where the next page starts; `None` after the last.
     pub fn cursor(&self) -> Option<Cursor> {
-        self.writes
-            .last()
-            .map(|last| (last.space, last.key.clone()))
+        self.cursor.clone()
+    }
+
+    /// Whether the batch has no records.
+    pub fn is_empty(&self) -> bool {
+        self.writes.is_empty()
     }
 
     fn is_full(&self) -> bool {
@@ -117,7 +142,17 @@ impl Step<'_> {
 
     /// Removes a batch of the records of a partition that has left the group.
     pub fn purge(&mut self, partition: &Partition) -> Result<(), ViewError> {
-        let batch = Records::page(self.view, partition, None)?;
+        // Only receipts need a cursor: their shard does not become empty.
+        let after: Option<Bytes> = List::Purging.get(self.view, partition)?;
+        let others = Space::ALL.into_iter().filter(|s| *s != Space::Receipts);
+        let starts = others
+            .map(|space| (space, None))
+            .chain([(Space::Receipts, after.as_deref())]);
+        let batch = Records::read(self.view, partition, starts)?;
+        match &batch.cursor {
+            Some((Space::Receipts, key)) => List::Purging.put(&mut self.patch, partition, key),
+            _ => List::Purging.set(&mut self.patch, partition, false),
+        }
         List::Unpurged.set(&mut self.patch, partition, batch.is_full());
         let mut writes = batch.writes.into_iter();
         writes.try_for_each(|write| {

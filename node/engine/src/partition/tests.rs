@@ -7,7 +7,8 @@ use super::{catalog::State, *};
 use crate::{
     Direction, PatchBuilder, Space, View,
     data::view::MemoryView,
-    receipt::{self, Ended, Fingerprint, Receipt, Scope},
+    export,
+    receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
     sequencer::Drawn,
 };
 
@@ -118,6 +119,34 @@ fn state(group: &MemoryView) -> State {
     named("a").tenancy(group).unwrap().unwrap().state
 }
 
+fn scope(partition: &str) -> Scope {
+    Scope {
+        partition: partition.into(),
+        subject: "client".into(),
+    }
+}
+
+/// A UUIDv7 for even numbers, and plain text for odd ones.
+fn idempotency_key(n: u64) -> IdempotencyKey {
+    let key = match n % 2 {
+        0 => format!("{n:08x}-0000-7000-8000-000000000000"),
+        _ => n.to_string(),
+    };
+    key.parse().unwrap()
+}
+
+fn record_receipt(patch: &mut PatchBuilder, partition: &str, n: u64) {
+    let receipt = Receipt {
+        revision: Revision(n),
+        mutation: format!("of-{partition}"),
+        fingerprint: Fingerprint::of("m", "{}").unwrap(),
+        ended: Ended::ResultNotKept,
+        created_ms: n,
+        until_ms: n + 5,
+    };
+    receipt::record(patch, &scope(partition), &idempotency_key(n), &receipt);
+}
+
 /// A group whose partition `a` has this many rows and receipts, and is leaving at epoch 2.
 fn source(rows: u64) -> MemoryView {
     let (mut group, mut patch) = (MemoryView::default(), PatchBuilder::new());
@@ -125,24 +154,7 @@ fn source(rows: u64) -> MemoryView {
         assert!(change(&mut group, 1, step));
     }
     for n in 0..rows {
-        let receipt = Receipt {
-            revision: Revision(n),
-            mutation: "m".into(),
-            fingerprint: Fingerprint::of("m", "{}").unwrap(),
-            ended: Ended::ResultNotKept,
-            created_ms: n,
-            until_ms: n + 5,
-        };
-        let scope = Scope {
-            partition: "a".into(),
-            subject: "client".into(),
-        };
-        receipt::record(
-            &mut patch,
-            &scope,
-            &n.to_string().parse().unwrap(),
-            &receipt,
-        );
+        record_receipt(&mut patch, "a", n);
         patch.put(Space::Data, format!("_\0t\0{n}"), "row");
     }
     group.apply(&named("a").patch(&group, &patch.seal()).unwrap());
@@ -193,6 +205,87 @@ fn a_move_carries_every_record_and_leaves_none() {
         [&from, &to].map(|group| catalog::count(group).unwrap()),
         [0, 1]
     );
+}
+
+/// Adds many receipts of another partition to the shard of `a`, and returns its name.
+fn crowd(group: &mut MemoryView) -> String {
+    let mut names = (0..).map(|n| format!("a{n}"));
+    let name = names
+        .find(|name| shards::bounds(name) == shards::bounds("a"))
+        .unwrap();
+    let mut patch = PatchBuilder::new();
+    (0..40_000).for_each(|n| record_receipt(&mut patch, &name, n));
+    group.apply(&patch.seal());
+    name
+}
+
+#[test]
+fn the_receipt_key_format_is_stable() {
+    let key = "01234567-89ab-7000-8000-000000000000";
+    let stored = |partition| scope(partition).record_key(&key.parse().unwrap());
+    assert_eq!(stored("_"), format!("_\0client\0{key}"));
+    assert_eq!(stored("a")[..5], [0x9f, 0x45, 0x67, 0x89, 0xab]);
+    assert_eq!(stored("a")[5..], *format!("a\0client\0{key}").as_bytes());
+}
+
+#[test]
+fn a_move_and_a_purge_skip_other_receipts_of_the_shard_in_bounded_steps() {
+    let (mut from, mut to) = (source(10), MemoryView::default());
+    let own = all(&from, Space::Receipts);
+    let neighbor = crowd(&mut from);
+    assert!(change(&mut to, 2, Change::Offer));
+    let (mut cursor, mut pages) = (None, 0);
+    while pages == 0 || cursor.is_some() {
+        let page = Records::page(&from, &named("a"), cursor.as_ref()).unwrap();
+        cursor = page.cursor();
+        assert!(change(&mut to, 2, Change::Receive(pages, page)));
+        pages += 1;
+    }
+    assert!(pages > 2, "{pages} pages");
+    assert_eq!(all(&to, Space::Receipts), own);
+
+    for step in [Change::Abort(String::new()), Change::Delete] {
+        assert!(change(&mut from, 2, step));
+    }
+    for _ in 0..pages {
+        assert!(!change(&mut from, 3, CREATE), "the purge is unfinished");
+        assert!(run(&mut from, &Command::Maintain(1)));
+    }
+    assert!(change(&mut from, 3, CREATE));
+    assert_eq!(catalog::List::Purging.count(&from).unwrap(), 0);
+    assert_eq!(all(&from, Space::ReceiptsByAge).len(), 40_000);
+    let left = all(&from, Space::Receipts);
+    let is_neighbors = |(key, _): &(Vec<u8>, _)| named(&neighbor).owns(Space::Receipts, key);
+    assert!(left.len() == 40_000 && left.iter().all(is_neighbors));
+}
+
+#[test]
+fn an_export_has_only_the_receipts_of_its_partition() {
+    let (mut group, mut patch) = (MemoryView::default(), PatchBuilder::new());
+    // An import records receipts under the name `_`.
+    (0..10).for_each(|n| record_receipt(&mut patch, "_", n));
+    group.apply(&named("a").patch(&group, &patch.seal()).unwrap());
+    crowd(&mut group);
+    for n in 0..10 {
+        let found = receipt::find(&group, &scope("a"), &idempotency_key(n)).unwrap();
+        assert_eq!(found.unwrap().revision, Revision(n));
+    }
+    let source = export::Source {
+        cluster: None,
+        group: GroupId(0),
+        program: String::new(),
+        revision: Revision(0),
+        cells: false,
+    };
+    let mut exporter = export::Exporter::new(named("a").view(Arc::new(group)), source);
+    let pages: Vec<_> = std::iter::from_fn(|| exporter.page(4_096).unwrap()).collect();
+    assert!(pages.len() > 10, "skipped receipts must end a page too");
+    let text = String::from_utf8(pages.concat()).unwrap();
+    assert_eq!(text.matches("\"of-").count(), 10);
+    for n in 0..10 {
+        let (key, start) = (idempotency_key(n), "\"subject\":\"client\",\"key\"");
+        assert!(text.contains(&format!("{start}:\"{key}\",\"mutation\":\"of-_\"")));
+    }
 }
 
 #[test]

@@ -20,6 +20,9 @@ struct Scoped<G> {
 
 impl Partition {
     /// This partition's part of a group's state, under the keys of `_`. No scan leaves it.
+    ///
+    /// A scan of a named partition's receipts uses stored keys. It also visits the other
+    /// keys in the shard, with empty values, so that the caller can limit its work.
     pub fn view(&self, group: Arc<dyn View>) -> Arc<dyn View> {
         Arc::new(Scoped {
             partition: self.clone(),
@@ -55,6 +58,20 @@ impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
         if space == Space::ReceiptsByAge || (partition.is_root() && is_metadata(space)) {
             return group.scan(space, from, to, direction, visit);
         }
+        if space == Space::Receipts && !partition.is_root() {
+            let [start, end] = partition.range(space);
+            let (from, to) = (or_else(from, &start), or_else(to, &end));
+            return group.scan(space, from, to, direction, &mut |key, value| {
+                visit(
+                    key,
+                    if partition.owns(space, key) {
+                        value
+                    } else {
+                        b""
+                    },
+                )
+            });
+        }
         let from = match from {
             Bound::Unbounded => Bound::Included(partition.bound(space, b"")),
             bound => bound.map(|key| partition.bound(space, key)),
@@ -82,5 +99,12 @@ impl<G: Deref<Target: View> + Send + Sync> View for Scoped<G> {
 
     fn is_named_partition(&self) -> bool {
         !self.partition.is_root()
+    }
+}
+
+fn or_else<'a>(bound: Bound<&'a [u8]>, limit: &'a [u8]) -> Bound<&'a [u8]> {
+    match bound {
+        Bound::Unbounded => Bound::Excluded(limit),
+        bound => bound,
     }
 }

@@ -6,7 +6,7 @@ use std::{fmt, ops::Bound, str::FromStr};
 
 use bytes::Bytes;
 use flower_api::{
-    Revision,
+    PartitionId, Revision,
     limits::{KEY_CHARS, RECEIPT_RESULT_BYTES},
     plain,
     wire::{Outcome, Problem, code},
@@ -21,6 +21,7 @@ use crate::{
         view::{Direction, PatchBuilder, View},
     },
     error::ViewError,
+    partition::shards,
 };
 
 /// Format of receipts on disk; the byte after the revision.
@@ -38,23 +39,27 @@ impl IdempotencyKey {
 
     /// The time inside a UUIDv7, milliseconds since 1970; absent for any other key.
     pub fn time_ms(&self) -> Option<u64> {
-        // The IETF draft sends the key in quotes. They stay part of the stored key.
-        let unquoted = self
-            .0
-            .strip_prefix('"')
-            .and_then(|key| key.strip_suffix('"'));
-        let text = unquoted.unwrap_or(&self.0);
-        // Only the hyphenated form counts as a UUID.
-        if text.len() != 36 {
-            return None;
-        }
-        let id = uuid::Uuid::try_parse(text).ok()?;
-        if id.get_version_num() != 7 {
-            return None;
-        }
-        let (seconds, nanos) = id.get_timestamp()?.to_unix();
-        Some(seconds.saturating_mul(1_000) + u64::from(nanos) / 1_000_000)
+        key_time_ms(self.0.as_bytes())
     }
+}
+
+/// [`IdempotencyKey::time_ms`] for a key's bytes.
+pub(crate) fn key_time_ms(key: &[u8]) -> Option<u64> {
+    // The IETF draft sends the key in quotes. They stay part of the stored key.
+    let unquoted = key
+        .strip_prefix(b"\"")
+        .and_then(|key| key.strip_suffix(b"\""));
+    let text = unquoted.unwrap_or(key);
+    // Only the hyphenated form counts as a UUID.
+    if text.len() != 36 {
+        return None;
+    }
+    let id = uuid::Uuid::try_parse_ascii(text).ok()?;
+    if id.get_version_num() != 7 {
+        return None;
+    }
+    let (seconds, nanos) = id.get_timestamp()?.to_unix();
+    Some(seconds.saturating_mul(1_000) + u64::from(nanos) / 1_000_000)
 }
 
 impl FromStr for IdempotencyKey {
@@ -92,7 +97,8 @@ pub struct Scope {
 }
 
 impl Scope {
-    /// Key of the receipt's record: partition NUL subject NUL key.
+    /// The receipt's stored key: partition NUL subject NUL key. For a named partition, a shard and
+    /// a time come first.
     ///
     /// # Panics
     /// If the partition or the subject contains NUL; the node validates both.
@@ -101,7 +107,11 @@ impl Scope {
             !self.partition.contains('\0') && !self.subject.contains('\0'),
             "scopes hold no NUL"
         );
-        Bytes::from([&self.partition, "\0", &self.subject, "\0", key.as_str()].concat())
+        let (name, key) = (self.partition.as_str(), key.as_str().as_bytes());
+        let prefix = (name != PartitionId::ROOT).then(|| shards::prefix(name, key));
+        let prefix = prefix.as_ref().map_or(&[][..], |prefix| prefix);
+        let subject = self.subject.as_bytes();
+        Bytes::from([prefix, name.as_bytes(), b"\0", subject, b"\0", key].concat())
     }
 }
 

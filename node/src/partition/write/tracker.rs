@@ -3,10 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::Bytes;
-use flower_engine::{
-    Entry, Space,
-    partition::{Partition, owner_of},
-};
+use flower_engine::{Entry, Space, partition::Partition};
 use parking_lot::Mutex;
 
 use super::Writer;
@@ -32,8 +29,7 @@ impl Tracker {
             if self.bytes > MAX_BYTES {
                 self.incomplete =
                     Some("it is written faster than it can be copied; retry under less load");
-            } else if owner_of(write.space, &write.key)
-                .is_some_and(|(name, _)| name == self.partition.name())
+            } else if self.partition.owns(write.space, &write.key)
                 && self.keys.insert((write.space, write.key.clone()))
             {
                 self.bytes += write.key.len() + KEY_OVERHEAD;
