@@ -16,6 +16,7 @@ use quick_cache::{
     Equivalent, OptionsBuilder, Weighter,
     sync::{Cache, DefaultLifecycle},
 };
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// Fixed, so that eviction does not depend on the number of cores.
@@ -143,7 +144,7 @@ impl ValueCache {
         }
         let key = CacheKey {
             space: entry.space,
-            key: Bytes::copy_from_slice(entry.key),
+            key: SmallVec::from_slice(entry.key),
         };
         entries.insert(key, held);
     }
@@ -179,7 +180,8 @@ impl ValueCache {
 #[derive(Clone, PartialEq, Eq)]
 struct CacheKey {
     space: Option<Space>,
-    key: Bytes,
+    /// Most partition names fit inline, which saves a CPU cache miss per lookup.
+    key: SmallVec<[u8; 22]>,
 }
 
 /// The key of a cache entry. Without a space, it names the partition whose metadata the entry holds.
@@ -218,7 +220,7 @@ impl Hash for KeyRef<'_> {
 
 impl Equivalent<CacheKey> for KeyRef<'_> {
     fn equivalent(&self, other: &CacheKey) -> bool {
-        self.space == other.space && self.key == other.key
+        self.space == other.space && *self.key == *other.key
     }
 }
 

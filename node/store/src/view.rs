@@ -12,21 +12,22 @@ use bytes::Bytes;
 use flower_api::Revision;
 use flower_engine::{Direction, Patch, Space, View, ViewError, Write, view::Layers};
 use parking_lot::{Mutex, RwLock};
-use redb::{ReadOnlyTable, ReadableDatabase};
+use redb::ReadableDatabase;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
+use self::{filter::Filter, stored::Stored};
 use crate::{
     backend::OpenFile,
     record::{LogPosition, Payload, last_writes},
-    tables::{self, OWN, own},
+    tables::{OWN, own},
     value_cache::ValueCache,
 };
 
+mod filter;
+mod stored;
 #[cfg(all(test, feature = "sim"))]
 mod tests;
-
-type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 /// What the file itself says of its content; changes in the same transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -117,6 +118,7 @@ pub(crate) fn hash_record(space: Space, key: &[u8], value: &[u8]) -> u128 {
 pub struct StateView {
     stored: Arc<Stored>,
     buffered: Layers,
+    filter: Filter,
     /// Its totals exclude the buffered writes.
     standing: Standing,
     totals: OnceLock<Totals>,
@@ -124,14 +126,6 @@ pub struct StateView {
     seq: u64,
     cache: Arc<ValueCache>,
     ticket: Ticket,
-}
-
-/// The tables of one read transaction.
-struct Stored {
-    // Declared first, so that the transaction ends before the file closes.
-    tables: Vec<Table>,
-    /// Keeps the file open, even after a snapshot has replaced it.
-    _file: Arc<OpenFile>,
 }
 
 impl StateView {
@@ -158,16 +152,10 @@ impl StateView {
             }
             None => None,
         };
-        let tables = Space::ALL
-            .iter()
-            .map(|space| txn.open_table(tables::of_space(*space)))
-            .collect::<Result<_, _>>()?;
         Ok(Self {
-            stored: Arc::new(Stored {
-                tables,
-                _file: open.clone(),
-            }),
+            stored: Arc::new(Stored::open(&txn, open)?),
             buffered: Layers::default(),
+            filter: Filter::default(),
             seq: seq_of(standing.applied),
             totals: standing.totals.into(),
             standing,
@@ -184,11 +172,15 @@ impl StateView {
         standing: &Standing,
         membership: Option<(LogPosition, Bytes)>,
     ) -> Self {
-        let mut buffered = self.buffered.clone();
-        patches.into_iter().for_each(|patch| buffered.push(patch));
+        let (mut buffered, mut filter) = (self.buffered.clone(), self.filter.clone());
+        for patch in patches {
+            filter.add(&patch);
+            buffered.push(patch);
+        }
         Self {
             stored: self.stored.clone(),
             buffered,
+            filter,
             standing: standing.clone(),
             totals: OnceLock::new(),
             membership: membership.or_else(|| self.membership.clone()),
@@ -199,10 +191,12 @@ impl StateView {
     }
 
     fn uncached(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
-        match self.buffered.get(space, key) {
-            Some(written) => Ok(written.cloned()),
-            None => self.stored.get(space, key),
+        if self.filter.may_contain(space, key)
+            && let Some(written) = self.buffered.get(space, key)
+        {
+            return Ok(written.cloned());
         }
+        self.stored.get(space, key)
     }
 
     /// Position of the last applied entry; absent for an empty state.
@@ -296,10 +290,6 @@ pub(crate) fn seq_of(applied: Option<LogPosition>) -> u64 {
     applied.map_or(0, |position| position.index + 1)
 }
 
-fn unreadable(space: Space, error: impl std::fmt::Display) -> ViewError {
-    ViewError(format!("table {space}: {error}"))
-}
-
 impl View for StateView {
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
         let cached = self.cache.keeps(space);
@@ -323,51 +313,6 @@ impl View for StateView {
     ) -> Result<(), ViewError> {
         self.buffered
             .scan_over(&*self.stored, space, from, to, direction, visit)
-    }
-}
-
-impl View for Stored {
-    fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, ViewError> {
-        let found = self.tables[space as usize].get(key);
-        let found = found.map_err(|e| unreadable(space, e))?;
-        Ok(found.map(|raw| Bytes::copy_from_slice(raw.value())))
-    }
-
-    fn scan(
-        &self,
-        space: Space,
-        from: Bound<&[u8]>,
-        to: Bound<&[u8]>,
-        direction: Direction,
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), ViewError> {
-        if is_empty_range(from, to) {
-            return Ok(());
-        }
-        let range = self.tables[space as usize].range::<&[u8]>((from, to));
-        let mut range = range.map_err(|e| unreadable(space, e))?;
-        loop {
-            let next = match direction {
-                Direction::Forward => range.next(),
-                Direction::Backward => range.next_back(),
-            };
-            let Some(next) = next else { return Ok(()) };
-            let (key, value) = next.map_err(|e| unreadable(space, e))?;
-            if !visit(key.value(), value.value()) {
-                return Ok(());
-            }
-        }
-    }
-}
-
-fn is_empty_range(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
-    match (from, to) {
-        (Bound::Included(from), Bound::Included(to)) => from > to,
-        (
-            Bound::Included(from) | Bound::Excluded(from),
-            Bound::Included(to) | Bound::Excluded(to),
-        ) => from >= to,
-        _ => false,
     }
 }
 

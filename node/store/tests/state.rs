@@ -49,6 +49,33 @@ fn sums_are_those_of_a_count_from_nothing_at_every_entry() {
 }
 
 #[test]
+fn receipt_lookups_match_a_model_across_commits() {
+    let (_, disk) = disk();
+    let (mut state, mut model) = (open_state(&disk), MemoryView::default());
+    let mut keys = vec![Vec::new()];
+    for first in [0, b'_', 0x80, 0x81, u8::MAX] {
+        keys.push(vec![first]);
+        keys.extend([0, 1, 2, u8::MAX].map(|second| vec![first, second]));
+    }
+    // The write buffer is committed every 256 entries.
+    for index in 0..1_600 {
+        let (key, mut patch) = (&keys[index * 7 % keys.len()], PatchBuilder::new());
+        match (index / 256 + index % 13) % 3 {
+            0 => patch.put(Space::Receipts, key.clone(), index.to_string()),
+            _ => patch.delete(Space::Receipts, key.clone()),
+        }
+        model.apply(&patch.clone().seal());
+        let payload = entry(index as u64, vec![patch]);
+        state.apply(at(1, index as u64), &payload).unwrap();
+        for key in &keys {
+            let found = state.view().get(Space::Receipts, key).unwrap();
+            let expected = model.get(Space::Receipts, key).unwrap();
+            assert_eq!(found, expected, "{key:?} at {index}");
+        }
+    }
+}
+
+#[test]
 fn the_same_content_by_another_way_has_the_same_checksum() {
     let sum = |payloads: &[Payload]| {
         let (_, disk) = disk();
