@@ -11,7 +11,7 @@ use redb::{ReadOnlyTable, ReadTransaction};
 
 use crate::{backend::OpenFile, tables};
 
-/// The greatest key with a given first byte, once it has been read; empty if there is none.
+/// The cached last key of a receipt shard. An empty shard has an empty key.
 type LastKey = OnceLock<Box<[u8]>>;
 
 pub(super) struct Stored {
