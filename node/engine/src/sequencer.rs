@@ -31,6 +31,7 @@ use crate::{
 };
 
 mod batch;
+mod feedback;
 mod preparing;
 mod queue;
 mod types;
@@ -39,6 +40,7 @@ mod waiting;
 use batch::{
     Batch, MAX_LINGERS, Pressure, Proposed, STARVED_PART, Verdict, mix, overloaded, timed_out,
 };
+use feedback::Feedback;
 use preparing::{Next, Preparations, Preparing, is_mutation};
 use queue::Queue;
 pub use types::*;
@@ -116,6 +118,9 @@ pub struct Lane {
     queries: u64,
     /// Whether there were many of them during the previous batch.
     querying: bool,
+    feedback: Feedback,
+    /// The extra time for which the next batch may wait for callers in a closed loop.
+    extension_ms: u64,
 }
 
 impl Lane {
@@ -138,11 +143,14 @@ impl Lane {
             peak_calls: 0,
             queries: 0,
             querying: false,
+            feedback: Feedback::default(),
+            extension_ms: 0,
         }
     }
 
     /// Keeps a batch of mutations open for up to `ms` while other calls are in progress, or ten
-    /// times as long when the group is saturated. A lone call waits only after a stall.
+    /// times as long when the group is saturated, and up to twice that if callers wait for their
+    /// responses. A lone call waits only after a stall.
     #[must_use]
     pub fn with_linger(mut self, ms: u64) -> Self {
         self.linger_ms = ms;
@@ -155,9 +163,13 @@ impl Lane {
     pub fn note_wake_up(&mut self, delay_ms: u64, mono_ms: u64) {
         if delay_ms >= self.linger_ms / 5 {
             let until = self.starved_until_ms.max(mono_ms) + STALL_FACTOR * delay_ms;
-            let limit = mono_ms + 2 * STARVED_PART * MAX_LINGERS * self.linger_ms;
-            self.starved_until_ms = until.min(limit);
+            self.starved_until_ms = until.min(mono_ms + self.max_starved_ms());
         }
+    }
+
+    /// The longest time for which the CPU counts as saturated after a stall.
+    fn max_starved_ms(&self) -> u64 {
+        2 * STARVED_PART * MAX_LINGERS * self.linger_ms
     }
 
     /// Notes that the node has evaluated `count` more queries.
@@ -203,6 +215,7 @@ impl Lane {
     /// Takes one event; says what is to be done, in order.
     pub fn step(&mut self, event: Event, now: Now) -> Vec<Effect> {
         let mut out = Vec::new();
+        self.feedback.advance(self.keys.len(), now.mono_ms);
         // A running worker drains the queue, and only clients' mutations are deferred.
         let urgent = !self.preparing.is_empty()
             || matches!(&event, Event::Arrived { work, .. } if !matches!(work, Work::Mutate(_)));
@@ -299,6 +312,7 @@ impl Lane {
         }
         let job = JobId(self.number());
         if let Some((key, fingerprint)) = key {
+            self.feedback.arrived(self.keys.len());
             self.key_of.insert(job, key.clone());
             self.keys.insert(key, (job, fingerprint));
             self.peak_calls = self.peak_calls.max(self.keys.len());
@@ -536,6 +550,7 @@ impl Lane {
             expected: self.peak_calls,
             starved_until_ms: self.starved_until_ms,
             querying: self.querying,
+            extension_ms: self.extension_ms,
         }
     }
 
@@ -566,10 +581,7 @@ impl Lane {
             let Some(batch) = self.filling.pop_front() else {
                 return;
             };
-            let calls = self.keys.len();
-            self.peak_calls = (self.peak_calls * 15 / 16).clamp(calls, 2 * calls);
-            self.querying =
-                mem::take(&mut self.queries) * MUTATIONS_PER_QUERY >= batch.patches.len() as u64;
+            self.estimate_load(batch.patches.len(), now);
             out.push(Effect::Propose {
                 term,
                 batch: id,
@@ -582,6 +594,19 @@ impl Lane {
                 batch,
             });
         }
+    }
+
+    /// Updates the estimates that size the next batch, after a batch of `size` mutations.
+    fn estimate_load(&mut self, size: usize, now: Now) {
+        let calls = self.keys.len();
+        self.peak_calls = (self.peak_calls * 15 / 16).clamp(calls, 2 * calls);
+        self.querying = mem::take(&mut self.queries) * MUTATIONS_PER_QUERY >= size as u64;
+        // A longer wait pays only while stalls are constant.
+        let saturated = self.starved_until_ms >= now.mono_ms + self.max_starved_ms() * 3 / 4;
+        self.extension_ms = match saturated {
+            true => self.feedback.extension_ms(MAX_LINGERS * self.linger_ms),
+            false => 0,
+        };
     }
 
     fn admit(&mut self, now: Now, out: &mut Vec<Effect>) {

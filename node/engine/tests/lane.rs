@@ -1038,3 +1038,95 @@ fn only_a_batch_proposed_after_a_rejection_confirms_the_leader() {
         [(2, "Unknown".into()), (3, "NotLeading".into())]
     );
 }
+
+/// The source of the mutations in [`mixed_load`].
+#[derive(Clone, Copy)]
+enum Callers {
+    /// 64 callers that each do a few reads of this many milliseconds after a response.
+    Waiting { read_ms: u64 },
+    /// Random arrivals, at about the same rate.
+    Independent,
+}
+
+/// Simulates 20 s of mutations beside queries, with a stall every `stall_every_ms`. Returns the
+/// mean size of the batches in the second half, and the longest time that one of them was open.
+fn mixed_load(callers: Callers, stall_every_ms: u64) -> (usize, u64) {
+    use rand_chacha::rand_core::{RngCore, SeedableRng};
+    const COMMIT_MS: u64 = 20;
+
+    let mut bench = Bench::new(LaneSettings::default());
+    bench.lane = bench.lane.with_linger(10);
+    bench.lead(1);
+    let mut random = rand_chacha::ChaCha8Rng::seed_from_u64(1);
+    let mut chance = move |percent| random.next_u32() % 100 < percent;
+    // The times at which callers finish a read, and at which batches are applied.
+    let (mut reading, mut commits) = ((0..64).collect::<Vec<u64>>(), Vec::new());
+    let (mut ticket, mut opened_ms, mut batches) = (0, None, Vec::new());
+    for now_ms in 0..20_000 {
+        bench.now.mono_ms = now_ms;
+        bench.lane.note_queries(1);
+        if now_ms % stall_every_ms == 0 {
+            bench.lane.note_wake_up(2, now_ms);
+        }
+        let mut arrivals = u64::from(matches!(callers, Callers::Independent) && chance(30));
+        if let Callers::Waiting { read_ms } = callers {
+            reading.retain_mut(|done_ms| {
+                let mutates = *done_ms == now_ms && chance(30);
+                *done_ms += if *done_ms == now_ms { read_ms } else { 0 };
+                arrivals += u64::from(mutates);
+                !mutates
+            });
+        }
+        let mut effects = std::collections::VecDeque::from(bench.step(Event::Deadline));
+        for (_, batch) in commits.extract_if(.., |(at_ms, _)| *at_ms == now_ms) {
+            effects.extend(bench.step(Event::Applied { batch }));
+        }
+        for _ in 0..arrivals {
+            ticket += 1;
+            effects.extend(bench.call(ticket, &format!("call-{ticket}"), "{}"));
+        }
+        while let Some(effect) = effects.pop_front() {
+            match effect {
+                Effect::Prepare { job, work, .. } if matches!(*work, Work::Mutate(_)) => {
+                    opened_ms.get_or_insert(now_ms);
+                    effects.extend(bench.prepared(job, 10));
+                }
+                Effect::Prepare { job, .. } => {
+                    effects.extend(bench.ended(job, Prepared::Answer(reply()), None));
+                }
+                Effect::Propose { batch, entry, .. } => {
+                    let open_ms = now_ms - opened_ms.take().unwrap_or(now_ms);
+                    if now_ms >= 10_000 {
+                        batches.push((entry.patches.len() - 1, open_ms));
+                    }
+                    commits.push((now_ms + COMMIT_MS, batch));
+                    effects.extend(bench.step(Event::Flushed { batch }));
+                }
+                Effect::Reply { .. } => reading.push(now_ms + 1),
+                _ => {}
+            }
+        }
+    }
+    let (sizes, times): (Vec<usize>, Vec<u64>) = batches.into_iter().unzip();
+    let longest_ms = times.into_iter().max().unwrap();
+    (sizes.iter().sum::<usize>() / sizes.len(), longest_ms)
+}
+
+#[test]
+fn a_saturated_node_extends_a_batch_only_for_slow_callers_that_wait_for_responses() {
+    let (size, longest_ms) = mixed_load(Callers::Waiting { read_ms: 20 }, 10);
+    assert!(size >= 60, "mean size {size}");
+    assert!(
+        (150..=200).contains(&longest_ms),
+        "open for {longest_ms} ms"
+    );
+
+    for (case, callers, stall_every_ms) in [
+        ("independent callers", Callers::Independent, 10),
+        ("quick callers", Callers::Waiting { read_ms: 3 }, 10),
+        ("few stalls", Callers::Waiting { read_ms: 20 }, 150),
+    ] {
+        let (_, longest_ms) = mixed_load(callers, stall_every_ms);
+        assert!(longest_ms <= 100, "{case}: open for {longest_ms} ms");
+    }
+}

@@ -20,7 +20,7 @@ const LARGE_BATCH: usize = 32;
 const MIN_EXPECTED: usize = 8;
 /// A batch waits for at most this fraction of the time for which the CPU counts as saturated.
 pub(super) const STARVED_PART: u64 = 8;
-/// The longest time that a batch stays open, as a multiple of the linger time.
+/// The longest time that a batch stays open without an extension, as a multiple of the linger time.
 pub(super) const MAX_LINGERS: u64 = 10;
 
 /// The response that a caller gets once the batch is applied.
@@ -45,12 +45,26 @@ pub(super) struct Pressure {
     pub(super) starved_until_ms: u64,
     /// Whether the node also evaluates queries, whose cached results each entry may invalidate.
     pub(super) querying: bool,
+    /// The extra time for which a batch may wait for callers in a closed loop.
+    pub(super) extension_ms: u64,
 }
 
 impl Pressure {
     /// The number of callers that a batch waits for on a saturated CPU.
     fn wanted(&self) -> Option<usize> {
-        (self.expected >= MIN_EXPECTED).then(|| self.expected - self.expected / 8)
+        let missing = self.expected / if self.extends() { 16 } else { 8 };
+        (self.expected >= MIN_EXPECTED).then(|| self.expected - missing)
+    }
+
+    /// Whether callers return one by one, between reads. Without queries, the CPU would idle while
+    /// a batch waits for them, and many callers arrive in large bursts anyway.
+    fn trickles(&self) -> bool {
+        self.querying && self.expected <= 4 * LARGE_BATCH
+    }
+
+    /// Whether a batch waits longer, and for more of the callers.
+    fn extends(&self) -> bool {
+        self.extension_ms > 0 && self.trickles()
     }
 }
 
@@ -85,7 +99,7 @@ impl Batch {
         let longest = self.opened_ms + MAX_LINGERS * linger_ms;
         let until = self
             .pipelined_until(pressure, linger_ms, longest)
-            .max(self.starved_until(pressure, longest));
+            .max(self.starved_until(pressure, linger_ms));
         until.filter(|_| self.kind == EntryKind::Mutations)
     }
 
@@ -93,19 +107,16 @@ impl Batch {
     /// them all. They wait only while this batch would stay open even with them.
     pub(super) fn defers_until(&self, pressure: Pressure, linger_ms: u64) -> Option<u64> {
         let incomplete = self.verdicts.len() + pressure.queued < pressure.wanted()?;
-        // Without queries, the CPU would idle meanwhile. Many callers arrive in large bursts anyway.
-        let worthwhile = pressure.querying && pressure.expected <= 4 * LARGE_BATCH;
-        if self.kind != EntryKind::Mutations || !incomplete || !worthwhile {
+        if self.kind != EntryKind::Mutations || !incomplete || !pressure.trickles() {
             return None;
         }
-        let longest = self.opened_ms + MAX_LINGERS * linger_ms;
-        self.starved_until(pressure, longest)?
+        self.starved_until(pressure, linger_ms)?
             .checked_sub(linger_ms)
     }
 
     /// On a saturated CPU, pipelining gains nothing, and each entry costs every replica several
     /// wake-ups and its cached query results. So the batch waits for nearly all callers.
-    fn starved_until(&self, pressure: Pressure, longest: u64) -> Option<u64> {
+    fn starved_until(&self, pressure: Pressure, linger_ms: u64) -> Option<u64> {
         let wanted = pressure.wanted()?;
         let small = self.patches.len() < 2 * LARGE_BATCH;
         // With only writes, a backlog means that evaluation is the bottleneck. It must go on while
@@ -114,12 +125,17 @@ impl Batch {
             return None;
         }
         let starved_ms = pressure.starved_until_ms.checked_sub(self.opened_ms)?;
-        let longest = longest.min(self.opened_ms + starved_ms / STARVED_PART);
+        let (extension_ms, lull_part) = match pressure.extends() {
+            true => (pressure.extension_ms, 2),
+            false => (0, 3),
+        };
+        let limit_ms = MAX_LINGERS * linger_ms + extension_ms;
+        let longest = self.opened_ms + limit_ms.min(starved_ms / STARVED_PART);
         if self.verdicts.len() < wanted {
             return Some(longest);
         }
         // The estimate misses callers that were reading, so a small batch also waits for a lull.
-        let lull_ms = (self.extended_ms - self.opened_ms) / 3;
+        let lull_ms = (self.extended_ms - self.opened_ms) / lull_part;
         small.then(|| longest.min(self.extended_ms + lull_ms))
     }
 
