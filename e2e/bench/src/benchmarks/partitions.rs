@@ -22,6 +22,7 @@ use crate::workload::Operation;
 
 const SINGLE: &str = "Flower, single";
 const MANY: &str = "Flower, many";
+const RATIO: &str = "Flower, many / single";
 const IDLE: &str = "idle after loading";
 const BOUNDED: &str = "idle after loading, 128 MiB limit";
 const RESTARTED: &str = "idle after a restart";
@@ -69,15 +70,19 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         // A write run must span many checkpoints.
         let long = operation == Operation::Write && all;
         let duration = options.duration() * if long { options.size(4, 1) } else { 1 };
-        for _ in 0..options.rounds_or(3) {
+        for _ in 0..options.rounds_or(if long { 3 } else { 7 }) {
             let mut sides = Vec::new();
             for database in &databases {
                 sides.push((&database.group, database.connect(load.clients).await?));
             }
             let measured = load.alternate(sides, duration).await?;
+            // Two medians could come from rounds with different machine speeds.
+            let cost = |side: usize| measured[side][&Metric::ServerMicrosPerCall];
+            let ratio = Values::from([(Metric::CpuRatio, cost(1) / cost(0))]);
             for (database, values) in databases.iter().zip(measured) {
                 samples.add(case, database.label, values);
             }
+            samples.add(case, RATIO, ratio);
         }
     }
     Ok(())
@@ -179,10 +184,9 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
         }
     });
     let cost = CASES.map(|(case, ..)| {
-        let [many, single] =
-            [MANY, SINGLE].map(|label| get(case, label, Metric::ServerMicrosPerCall));
-        Check::at_most(&format!("CPU per call, {case}"), many, 1.1)
-            .times("a single partition", single)
+        let ratio = get(case, RATIO, Metric::CpuRatio);
+        Check::at_most(&format!("CPU per call, {case}"), ratio, 1.1)
+            .times("a single partition", Some(1.0))
     });
     memory.into_iter().chain(cost).collect()
 }

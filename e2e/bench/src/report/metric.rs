@@ -14,6 +14,8 @@ pub enum Metric {
     GoodputRatio,
     /// The same for calls per core-second.
     CoreSecondRatio,
+    /// The CPU time per call of one node, divided by that of another in the same round.
+    CpuRatio,
     /// Duration of an event.
     Seconds,
     /// Range of the rate or duration over the rounds, relative to the median.
@@ -82,6 +84,7 @@ impl Metric {
             Self::CallsPerCoreSecond => "Calls/core-s",
             Self::GoodputRatio => "Goodput ratio",
             Self::CoreSecondRatio => "Calls/core-s ratio",
+            Self::CpuRatio => "CPU per call ratio",
             Self::Seconds => "Seconds",
             Self::SpreadPercent => "Spread %",
             Self::P50Ms => "p50 ms",
