@@ -69,14 +69,37 @@ pub struct Write {
 
 /// The write set of a mutation: sorted by (space, key), each at most once.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Unmeasured")]
 pub struct Patch {
+    writes: Vec<Write>,
+    #[serde(skip)]
+    size: u64,
+}
+
+/// The serialized fields of a [`Patch`].
+#[derive(Deserialize)]
+struct Unmeasured {
     writes: Vec<Write>,
 }
 
+impl From<Unmeasured> for Patch {
+    fn from(Unmeasured { writes }: Unmeasured) -> Self {
+        Self::measured(writes)
+    }
+}
+
 impl Patch {
+    fn measured(writes: Vec<Write>) -> Self {
+        let size = writes
+            .iter()
+            .map(|w| (w.key.len() + w.value.as_ref().map_or(0, Bytes::len) + 2) as u64)
+            .sum();
+        Self { writes, size }
+    }
+
     /// A patch of writes that are sorted by space and key, without duplicates.
     pub fn from_sorted(writes: Vec<Write>) -> Self {
-        let patch = Self { writes };
+        let patch = Self::measured(writes);
         debug_assert!(patch.is_well_formed());
         patch
     }
@@ -93,10 +116,7 @@ impl Patch {
 
     /// Bytes of keys and values.
     pub fn size(&self) -> u64 {
-        self.writes
-            .iter()
-            .map(|w| (w.key.len() + w.value.as_ref().map_or(0, Bytes::len) + 2) as u64)
-            .sum()
+        self.size
     }
 
     /// The write of `key`, if any: a value or a deletion.
@@ -126,7 +146,7 @@ impl Patch {
             writes.push(write.clone());
         }
         writes.extend(earlier.cloned());
-        Self { writes }
+        Self::measured(writes)
     }
 
     /// The combined effect of a sequence of patches.
@@ -135,7 +155,7 @@ impl Patch {
             return only.clone();
         }
         let writes = last_writes(patches).into_iter().cloned().collect();
-        Arc::new(Self { writes })
+        Arc::new(Self::measured(writes))
     }
 
     /// The writes of a key range.
@@ -242,13 +262,12 @@ impl PatchBuilder {
     }
     /// Seals it.
     pub fn seal(self) -> Patch {
-        Patch {
-            writes: self
-                .writes
+        Patch::measured(
+            self.writes
                 .into_iter()
                 .map(|((space, key), value)| Write { space, key, value })
                 .collect(),
-        }
+        )
     }
 }
 
