@@ -62,6 +62,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         samples.add(RESTARTED, label, database.idle(start, partitions).await?);
         databases.push(database);
     }
+    let mut ratios = Vec::new();
     for (case, operation, all) in CASES {
         let load = Load::new(
             operation,
@@ -78,12 +79,15 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
             let measured = load.alternate(sides, duration).await?;
             // Two medians could come from rounds with different machine speeds.
             let cost = |side: usize| measured[side][&Metric::ServerMicrosPerCall];
-            let ratio = Values::from([(Metric::CpuRatio, cost(1) / cost(0))]);
+            ratios.push((case, cost(1) / cost(0)));
             for (database, values) in databases.iter().zip(measured) {
                 samples.add(case, database.label, values);
             }
-            samples.add(case, RATIO, ratio);
         }
+    }
+    // Added last, so that they form one table.
+    for (case, ratio) in ratios {
+        samples.add(case, RATIO, Values::from([(Metric::CpuRatio, ratio)]));
     }
     Ok(())
 }
