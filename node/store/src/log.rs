@@ -244,6 +244,12 @@ impl Log {
         tail.pending.committed = true;
     }
 
+    /// Notes that the records up to `index` are unlikely to be read again. The next commit drops
+    /// them from memory; they stay readable from the file.
+    pub fn release(&self, index: u64) {
+        self.shared.tail.write().released = Some(index);
+    }
+
     /// Gives up every record up to and including `upto`, which may lie behind the end (after
     /// an image). Readers see it at once; the disk is freed with the next [`Log::flush`].
     ///

@@ -87,6 +87,30 @@ fn the_tail_is_bounded_and_older_records_come_from_the_file() {
 }
 
 #[test]
+fn released_records_leave_memory_once_they_are_in_the_file() {
+    let (_, disk) = disk();
+    let log = open_log(&disk, 1 << 20);
+    log.start_journal(&*disk, 7).unwrap();
+    let record = |index| padded(1, index, 1_000);
+    let held = || log.stats().tail_bytes / record(0).size();
+    log.append((0..10).map(record));
+    log.flush().unwrap();
+    assert_eq!(held(), 10);
+
+    log.append((10..20).map(record));
+    log.release(14);
+    log.flush().unwrap();
+    assert!(
+        held() >= 10,
+        "the journal's records are not in the file yet"
+    );
+    log.close_journal().unwrap();
+    assert_eq!(held(), 5);
+    let all: Vec<_> = (0..20).map(record).collect();
+    assert_eq!(log.reader().get(0..20, u64::MAX).unwrap(), all);
+}
+
+#[test]
 fn truncation_reaches_into_the_tail_and_into_the_file() {
     for (tail_bytes, cut) in [(1 << 20, 7), (0, 7), (2_500, 2), (2_500, 8)] {
         let (sim, disk) = disk();

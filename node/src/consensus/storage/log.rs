@@ -135,6 +135,11 @@ impl FlushedLog {
         (queue.ended < queue.asked).then_some(queue.ended)
     }
 
+    /// See [`Log::release`].
+    pub(crate) fn release(&self, index: u64) {
+        self.0.log.release(index);
+    }
+
     /// Sizes and bounds.
     pub(crate) fn reader(&self) -> &LogReader {
         &self.0.reader

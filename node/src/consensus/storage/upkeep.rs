@@ -100,7 +100,11 @@ impl Purge {
     async fn due(&self) {
         let mut applied = self.state.applied();
         let mut tick = self.env.tick(SMALL_LOG_EVERY);
-        while self.log.reader().log_bytes() < self.after_bytes {
+        loop {
+            self.release();
+            if self.log.reader().log_bytes() >= self.after_bytes {
+                break;
+            }
             tokio::select! {
                 biased;
                 () = &mut tick => tick = self.env.tick(SMALL_LOG_EVERY),
@@ -108,6 +112,18 @@ impl Purge {
             }
         }
         self.env.tick(LOOK_EVERY).await;
+    }
+
+    /// Frees the memory of entries that are applied here and replicated to all recent followers.
+    fn release(&self) {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let applied = metrics.last_applied.map(|id| id.index);
+        let done = recent(&metrics).fold(applied, |done, (_, matched)| done.min(matched));
+        drop(metrics);
+        if let Some(index) = done {
+            self.log.release(index);
+        }
     }
 
     /// The last entry that the backup archive no longer needs; `None` if it needs them all.

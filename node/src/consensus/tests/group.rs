@@ -3,6 +3,7 @@
 mod hang;
 mod images;
 mod slow;
+mod tail;
 
 use std::{sync::Arc, time::Duration};
 

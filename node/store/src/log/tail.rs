@@ -30,6 +30,8 @@ pub(super) struct Tail {
     pub(super) vote: Option<Bytes>,
     pub(super) committed: Option<Bytes>,
     pub(super) pending: Pending,
+    /// Records up to this index leave memory as soon as they are in the file.
+    pub(super) released: Option<u64>,
 }
 
 /// What the next flush writes.
@@ -151,11 +153,15 @@ impl Tail {
         work
     }
 
-    /// Work has become durable: records in the file may leave memory, oldest first.
+    /// Notes a commit. Drops the committed records that are released or exceed `bound`.
     pub(super) fn written(&mut self, disk_bytes: u64, bound: u64) {
         self.disk_bytes = disk_bytes;
         let lacking = self.pending.rewrite_from.unwrap_or(u64::MAX);
-        self.drop_front_while(|record, bytes| bytes > bound && record.position.index < lacking);
+        let released = self.released;
+        self.drop_front_while(|record, bytes| {
+            let index = record.position.index;
+            index < lacking && (bytes > bound || Some(index) <= released)
+        });
     }
 
     pub(super) fn drop_front_while(&mut self, gone: impl Fn(&LogRecord, u64) -> bool) {
