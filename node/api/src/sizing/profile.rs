@@ -3,10 +3,13 @@
 use super::{CachePolicy, CannotFit, MemoryPlan, Workload};
 use crate::limits::MIB;
 
+/// Enough for a commit's pages. Log pages are rarely read again, and then from the kernel's cache.
+const LOG_PAGE_CACHE_BYTES: u64 = MIB;
+
 /// The value of `FLOWER_PROFILE`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Profile {
-    /// For memory limits of about 260 MiB and more.
+    /// For memory limits of 256 MiB and more.
     #[default]
     Standard,
     /// For memory limits down to 128 MiB, at the price of smaller calls.
@@ -67,14 +70,14 @@ impl Profile {
     }
 
     pub(super) fn reserved(self) -> Reserved {
-        let (fixed, log, log_pages) = match self {
-            Self::Standard => (56 * MIB, 24 * MIB, 8 * MIB),
-            Self::Small => (52 * MIB, 4 * MIB, 2 * MIB),
+        let (fixed, log) = match self {
+            Self::Standard => (56 * MIB, 24 * MIB),
+            Self::Small => (52 * MIB, 4 * MIB),
         };
         Reserved {
             fixed,
             log,
-            log_pages,
+            log_pages: LOG_PAGE_CACHE_BYTES,
         }
     }
 
