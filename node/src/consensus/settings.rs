@@ -74,6 +74,11 @@ impl Default for Timing {
 }
 
 impl Timing {
+    /// The longest time between two messages from a leader to a follower.
+    pub(super) fn longest_silence(&self) -> Duration {
+        self.heartbeat + self.heartbeat_pause()
+    }
+
     /// How long an append makes a heartbeat unnecessary. It delays the next one by as much, which
     /// must leave a wide margin to the election timeout.
     fn heartbeat_pause(&self) -> Duration {

@@ -1,13 +1,14 @@
 //! Suspends openraft's timer while the group is healthy.
 //!
 //! It ticks five times per heartbeat interval, which would be most of an idle node's wake-ups. A
-//! leader needs one tick per heartbeat, and a follower none until its leader falls silent.
+//! leader needs one tick per heartbeat, and a follower none until its leader falls silent. While
+//! entries flow, they take the place of heartbeats.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use openraft::{ServerState, async_runtime::watch::WatchReceiver};
+use openraft::{Instant, RaftMetrics, ServerState, async_runtime::watch::WatchReceiver};
 
-use super::{Raft, Timing, failover::Failover};
+use super::{Raft, Timing, failover::Failover, types::Types};
 use crate::env::{Env, Fatal};
 
 /// Runs until the node stops.
@@ -18,14 +19,20 @@ pub(super) async fn run(
     timing: Timing,
 ) -> Result<(), Fatal> {
     let mut server = raft.server_metrics();
+    let mut last_index = None;
     loop {
         let leads = server.borrow_watched().state == ServerState::Leader;
         let now = env.clock.mono();
-        // No election is due before then.
-        let quiet_until = failover.last_heard().map(|at| at + timing.election_min);
-        let quiet_until = quiet_until.filter(|until| !leads && *until > now);
+        let quiet_until = if leads {
+            postponement(&raft.metrics().borrow_watched(), &mut last_index, timing)
+                .map(|delay| now + delay)
+        } else {
+            // No election is due before then.
+            failover.last_heard().map(|at| at + timing.election_min)
+        };
+        let quiet_until = quiet_until.filter(|until| *until > now);
         raft.runtime_config().tick(!leads && quiet_until.is_none());
-        if leads {
+        if leads && quiet_until.is_none() {
             // Fails only if Raft has stopped.
             let _ = raft.trigger().heartbeat().await;
         }
@@ -38,6 +45,52 @@ pub(super) async fn run(
             () = env.tasks.stopping() => return Ok(()),
             Ok(()) = server.changed() => {}
             () = next => {}
+        }
+    }
+}
+
+/// How long a leader can postpone its heartbeat if the log has grown past `last_index`.
+fn postponement(
+    metrics: &RaftMetrics<Types>,
+    last_index: &mut Option<u64>,
+    timing: Timing,
+) -> Option<Duration> {
+    if std::mem::replace(last_index, metrics.last_log_index) == metrics.last_log_index {
+        return None;
+    }
+    let followers = metrics.heartbeat.iter().flatten();
+    let silences = followers
+        .filter(|(id, _)| **id != metrics.id)
+        .map(|(_, acknowledged)| acknowledged.as_ref().map(|sent| sent.elapsed()));
+    time_left(silences, timing.longest_silence())
+}
+
+/// The time until the longest silence reaches `limit`. `None` if it has, or if a follower has
+/// never responded.
+fn time_left(
+    silences: impl Iterator<Item = Option<Duration>>,
+    limit: Duration,
+) -> Option<Duration> {
+    let left = silences.map(|silence| limit.checked_sub(silence?));
+    left.min().flatten()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_follower_with_the_longest_silence_decides_the_next_heartbeat() {
+        let ms = |ms: Option<u64>| ms.map(Duration::from_millis);
+        for (silences, expected) in [
+            (&[Some(5), Some(60)][..], Some(115)),
+            (&[Some(5), Some(176)], None),
+            (&[Some(5), None], None),
+            (&[], None),
+        ] {
+            let limit = Timing::default().longest_silence();
+            let left = time_left(silences.iter().copied().map(ms), limit);
+            assert_eq!(left, ms(expected), "{silences:?}");
         }
     }
 }
