@@ -15,7 +15,7 @@ const PROFILE: &str = ".cargo/flower.profdata";
 /// The training runs, as arguments of `flower-compare`. Code that they miss is optimized as usual.
 const TRAINING: [&str; 3] = [
     "table --seconds 1",
-    "garden --groups 2 --concurrency 128 --duration 8 --comparison-duration 3",
+    "garden --groups 2 --concurrency 128 --duration 8 --comparison-duration 3 --comparison-warmup 1",
     "watches tls --quick",
 ];
 

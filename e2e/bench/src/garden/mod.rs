@@ -73,7 +73,7 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
     };
     // The runs take turns, so that a change in the machine's speed affects both sides of a ratio.
     let comparisons = comparisons(&settings);
-    for round in 0..options.rounds_or(5) {
+    for round in 0..options.rounds_or(7) {
         let mut direct = None;
         for (name, settings) in &comparisons {
             let run = measure(samples, name, settings.clone()).await?;
@@ -121,6 +121,7 @@ fn comparisons(main: &Settings) -> Vec<(&'static str, Settings)> {
     let direct = Settings {
         max_orders: orders.clamp(main.tenants, main.max_orders),
         duration: main.comparison_duration,
+        warmup: main.comparison_warmup,
         chaos: false,
         routing: Routing::Direct,
         ..main.clone()

@@ -54,7 +54,10 @@ pub struct Settings {
     /// Seconds of load in each comparison run, or 0 to skip them; 2 with --quick
     #[arg(long, default_value_t = 10, default_value_if("quick", "true", "2"), value_parser = value_parser!(u64).range(..=3600))]
     pub comparison_duration: u64,
-    /// Seconds of unmeasured load before each run
+    /// Seconds of unmeasured load before each comparison run; 1 with --quick
+    #[arg(long, default_value_t = 5, default_value_if("quick", "true", "1"), value_parser = value_parser!(u64).range(..=3600))]
+    pub comparison_warmup: u64,
+    /// Seconds of unmeasured load before the main run
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u64).range(..=3600))]
     pub warmup: u64,
     /// Seconds to wait for outstanding deliveries after the load
