@@ -100,6 +100,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_default_settings_fit_256_mib() {
+        let load = Workload::of_variables(|_| None::<&str>);
+        let plan = Profile::Standard.split(256 * MIB, CachePolicy::default(), load);
+        assert!(plan.is_ok(), "{plan:?}");
+    }
+
+    #[test]
     fn only_the_small_profile_fits_128_mib() {
         let load = Workload::of_variables(|name| (name == "FLOWER_PROFILE").then_some("small"));
         assert_eq!((load.workers, load.heap_bytes), (2, 8 * MIB));
