@@ -53,6 +53,7 @@ mod restore;
 pub mod status;
 mod tls;
 pub mod validate;
+mod watch_retry;
 
 // Module paths of the first release.
 pub use self::{
@@ -115,6 +116,7 @@ pub async fn run(
             paged(),
             move |map| by_bundle(&store, &map.metadata),
         )
+        .trigger_backoff(watch_retry::WatchRetry::default())
         .with_config(
             Config::default()
                 .concurrency(CONCURRENCY)
