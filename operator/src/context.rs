@@ -1,5 +1,5 @@
-//! Process-wide state for reconciliations: clients, metrics and caches. All of it may be lost, so
-//! no decision depends on it.
+//! Process-wide state for reconciliations: clients, metrics and caches. Losing it only causes
+//! earlier retries.
 
 use std::{
     collections::HashMap,
@@ -104,7 +104,7 @@ pub struct RefusedBundle {
     pub at: Instant,
 }
 
-/// Starts [`RefusedBundle::why`] if `spec.app.allowPartial` would let the bundle through.
+/// Prefix of [`RefusedBundle::why`] if `spec.app.allowPartial` would let the bundle through.
 pub(crate) const PARTITIONS_REJECTED: &str = "the rows of some partitions do not fit it";
 
 /// A deferred deployment, which a group could not accept yet.

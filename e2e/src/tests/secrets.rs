@@ -29,7 +29,7 @@ pub const TEST: Test = Test {
 };
 
 const SECRET: &str = "db-auth";
-/// Tokens that must not leak. Those with the same first word belong to one key.
+/// Tokens that must not leak. The prefix names the key in the Secret; `wrong` is never stored.
 const PLANTED: [&str; 6] = [
     "client-QX7c81f0aaPlantedInTheCluster",
     "admin-QX7d92b4bbPlantedInTheCluster",

@@ -151,7 +151,7 @@ impl Sequencer {
     #[doc(hidden)]
     pub fn note_queries(&mut self, _count: u64) {}
 
-    /// Charges a command's evaluation time to its partition and user, who then wait for others.
+    /// Charges a command's evaluation time to its partition and user, for fair queuing.
     pub fn charge(&mut self, work: &Command, time: Duration) {
         self.queue.charge(work, time);
     }

@@ -36,8 +36,8 @@ pub struct SimLanes {
     controls: Controls,
 }
 
-/// A job's latency: usually zero or one tick of a millisecond, and occasionally long, as on a
-/// shared disk.
+/// A job's latency: usually at most 4 ms, depending on the lane. 2% of jobs take up to 400 ms, as
+/// on a shared disk.
 fn latency_ms(lane: LaneId, rng: &mut StdRng) -> u64 {
     let usual = match lane {
         LaneId::Log | LaneId::Files => 0..=3,

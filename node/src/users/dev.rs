@@ -1,5 +1,5 @@
-//! Test tokens. Their key is public, so only a node without authentication accepts them; there
-//! they can only reduce a caller's access.
+//! Test tokens. Their HMAC secret is publicly known, so only a node without authentication accepts
+//! them; there they can only reduce a caller's access.
 
 use base64::{Engine, prelude::BASE64_URL_SAFE_NO_PAD as BASE64};
 use flower_api::wire::Problem;

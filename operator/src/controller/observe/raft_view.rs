@@ -41,7 +41,7 @@ pub struct RaftView {
     pub committed: u64,
     /// Last entry purged from the leader's log. If there is none, a new member needs no snapshot.
     pub purged: u64,
-    /// The group has reached its size once.
+    /// The group has reached its initial size.
     pub formed: bool,
     /// Hash of the active application.
     pub deployment: Option<String>,
@@ -64,7 +64,7 @@ pub struct RaftView {
 pub enum NoLeader {
     /// No node reports being a leader with a quorum.
     None,
-    /// Two nodes report being the leader in one term.
+    /// Two nodes report being the leader in one term, or after independent recoveries.
     Two {
         /// The pods' ordinals.
         ordinals: Vec<Ordinal>,
@@ -78,10 +78,11 @@ impl RaftView {
     /// differs from the one in the status.
     ///
     /// # Errors
-    /// If there is no such leader, or there are two in one term.
+    /// If there is no such leader, or there are two in one term or from independent recoveries.
     pub fn of(name: &ClusterName, group: GroupId, observed: &Observed) -> Result<Self, NoLeader> {
         let (leader_ordinal, report) = leader(group, observed)?;
-        // Any call to such a leader could be replicated to the cluster that it was copied from.
+        // A leader with foreign addresses could replicate a call to the cluster that it was copied
+        // from.
         if observed.foreign_addresses.contains_key(&leader_ordinal) {
             return Err(NoLeader::None);
         }

@@ -171,7 +171,7 @@ pub(super) fn remount(facts: Facts<'_>, view: Option<&RaftView>) -> Verdict {
                 ordinal != view.leader_ordinal
                     && disk.is_some_and(|disk| disk.free_bytes < disk.reserve_bytes / 8)
             }
-            // A healthy pod must survive a brief election.
+            // An election in progress is no reason to restart a healthy pod.
             None => !pod.ready || disk.is_some_and(|disk| disk.free_bytes < disk.reserve_bytes),
         };
         stalled.then(|| Step::RestartPod {

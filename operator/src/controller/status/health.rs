@@ -124,8 +124,8 @@ fn heard(
     said.into_iter().chain(stale).collect()
 }
 
-/// Whether all replicas are voters and ready although no step is running. A pause or another hold
-/// can interrupt a change midway.
+/// The `Ready` condition while no step is running: true only if all replicas are voters and ready.
+/// A pause or another hold can interrupt a change midway.
 fn complete(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
     let wanted = inputs.cluster.replicas;
     let voters = inputs.view.map_or(0, |view| view.voters().len());

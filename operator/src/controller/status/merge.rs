@@ -1,4 +1,5 @@
-//! Combines the groups' conditions and plans into those of the cluster. The worst group counts. Pure.
+//! Combines the groups' conditions and plans into those of the cluster. Each condition comes from
+//! the group where it is most severe. Pure.
 
 use super::{Inputs, health, hold, plan_status};
 use crate::{
