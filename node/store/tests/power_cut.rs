@@ -16,6 +16,8 @@ const ENTRIES: u64 = 480;
 const LIVES: u64 = 5;
 /// A page cache so small that applying entries writes to the disk.
 const LITTLE: u64 = 64 << 10;
+/// A page cache that never fills, so that redb reports every failed write.
+const AMPLE: u64 = 64 << 20;
 /// The variable that sets the number of power cuts in a campaign. The default is small.
 const CUTS: &str = "FLOWER_POWER_CUTS";
 /// The variable that names the file for the results.
@@ -363,7 +365,7 @@ fn campaign(truth: &Truth, seed: u64, lives: u64, cuts: &mut Cuts) {
         // If all pages fit in the cache, an apply rarely touches the disk and few cuts would hit
         // one.
         page_cache_bytes: match !seed.is_multiple_of(4) {
-            true => settings().page_cache_bytes,
+            true => AMPLE,
             false => LITTLE,
         },
         ..settings()
