@@ -180,14 +180,14 @@ impl<'a> Life<'a> {
 
     fn step(&mut self) -> Result<(), Fatal> {
         self.doing = Doing::Nothing;
-        match self.chance.below(20) {
+        match self.chance.below(21) {
             0..=5 => self.append(),
             6..=8 => self.flush(),
             9..=13 => self.apply(),
             14 => self.append_junk(),
             15 => self.truncate_junk(),
             16 => self.checkpoint(true),
-            17 | 18 => self.purge(),
+            17..=19 => self.purge(),
             _ if self.chance.below(4) == 0 => self.install(),
             _ => self.vote(),
         }
