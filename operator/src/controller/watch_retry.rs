@@ -9,7 +9,8 @@ use std::time::Duration;
 use kube::runtime::utils::Backoff;
 
 const FIRST: Duration = Duration::from_millis(100);
-/// The pause is shared, so a failing API server gets at most one retry per controller in this time.
+/// The pause is shared, so an API server that is down gets one retry per controller in this time.
+/// An event from any working watch resets the pause to [`FIRST`].
 const LONGEST: Duration = Duration::from_secs(1);
 
 /// A pause that doubles from [`FIRST`] to [`LONGEST`], and never gives up.
