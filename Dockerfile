@@ -1,6 +1,6 @@
 # Release images for linux/amd64 and linux/arm64. See docs/install.md.
-#   docker build --target flower -t flowerdb.dev/flower:0.1.0 .
-#   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.1.0 .
+#   docker build --target flower -t flowerdb.dev/flower:0.2.0 .
+#   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.2.0 .
 
 FROM rust:1.95-bookworm AS build
 ARG TARGETARCH

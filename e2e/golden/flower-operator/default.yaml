@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -29,10 +29,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 ---
 # Source: flower-operator/templates/dashboards.yaml
 apiVersion: v1
@@ -43,10 +43,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
     grafana_dashboard: "1"
 data:
   flower-cluster.json: |-
@@ -2920,10 +2920,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
     grafana_dashboard: "1"
 data:
   flower-footprint.json: |-
@@ -4851,10 +4851,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -4869,10 +4869,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -4890,10 +4890,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -4911,10 +4911,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -4987,10 +4987,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 rules:
   # Detect a local volume whose node was deleted, so that its member can be replaced.
   - apiGroups: [""]
@@ -5012,10 +5012,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -5033,10 +5033,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -5056,10 +5056,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -5074,10 +5074,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -5096,10 +5096,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   selector:
     app.kubernetes.io/name: flower-operator
@@ -5119,10 +5119,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   replicas: 2
   selector:
@@ -5134,10 +5134,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.1.0
+        helm.sh/chart: flower-operator-0.2.0
     spec:
       serviceAccountName: flower-operator
       terminationGracePeriodSeconds: 30
@@ -5160,7 +5160,7 @@ spec:
                     app.kubernetes.io/instance: flower-operator
       containers:
         - name: operator
-          image: flowerdb.dev/flower-operator:0.1.0
+          image: flowerdb.dev/flower-operator:0.2.0
           imagePullPolicy: IfNotPresent
           args: [run]
           env:
@@ -5177,7 +5177,7 @@ spec:
             - name: FLOWER_OPERATOR_WATCH_NAMESPACES
               value: ""
             - name: FLOWER_OPERATOR_NODE_IMAGE
-              value: flowerdb.dev/flower:0.1.0
+              value: flowerdb.dev/flower:0.2.0
             - name: FLOWER_OPERATOR_LOG
               value: "info,kube_runtime=warn"
           ports:
@@ -5215,10 +5215,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   selector:
     matchLabels:
@@ -5239,10 +5239,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   # Alerts on Flower clusters and their operator. Tests: tests/rules.yaml beside the chart's
   # templates, run by promtool. RUNBOOKS stands for the value monitoring.rules.runbookBase.
@@ -5483,10 +5483,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-2"
@@ -5515,10 +5515,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "0"
@@ -5533,10 +5533,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.1.0
+        helm.sh/chart: flower-operator-0.2.0
     spec:
       restartPolicy: OnFailure
       automountServiceAccountToken: false
@@ -5549,7 +5549,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: call
-          image: flowerdb.dev/flower:0.1.0
+          image: flowerdb.dev/flower:0.2.0
           imagePullPolicy: IfNotPresent
           # A mutation: it is answered only by a cluster that has formed and runs the bundle.
           args: [call, greet, '{"name": "helm"}', --timeout, "60"]
@@ -5587,10 +5587,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-1"

@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -29,10 +29,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 ---
 # Source: flower-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -43,10 +43,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -120,10 +120,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -198,10 +198,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -216,10 +216,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -238,10 +238,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -260,10 +260,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -282,10 +282,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   selector:
     app.kubernetes.io/name: flower-operator
@@ -305,10 +305,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
 spec:
   replicas: 1
   selector:
@@ -320,10 +320,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.1.0
+        helm.sh/chart: flower-operator-0.2.0
     spec:
       serviceAccountName: billing-flower
       terminationGracePeriodSeconds: 30
@@ -405,10 +405,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-2"
@@ -437,10 +437,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "0"
@@ -455,10 +455,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.1.0
+        helm.sh/chart: flower-operator-0.2.0
     spec:
       restartPolicy: OnFailure
       automountServiceAccountToken: false
@@ -511,10 +511,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.1.0
+    helm.sh/chart: flower-operator-0.2.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-1"
