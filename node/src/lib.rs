@@ -1,33 +1,23 @@
-//! The database node: runs the effects that the engine decides.
+//! The `flower` binary's package. The code is in `flower-server` and `flower-cli`; this library only
+//! keeps the module paths of earlier releases. `tests/released/paths.rs` checks that they resolve.
 
-pub mod backup;
-mod capacity;
-pub mod cli;
-mod cluster;
-pub mod config;
-pub mod consensus;
-pub mod env;
-pub mod group;
-pub mod host;
-pub mod http;
-pub mod metrics;
-pub mod net;
-pub mod partition;
-pub mod server;
-pub mod users;
-pub mod workers;
-
-// Module paths of the first release. `tests/released/paths.rs` checks that they resolve.
-pub use self::{
-    cli::{admin_client, client, dev, serve},
-    consensus::storage::recent,
-    group::{deploy, explain, export, import, service},
-    host::{cgroup, footprint},
-    http::auth,
-    net::{dial, forward, share},
+#[doc(hidden)]
+pub use flower_cli::{self as cli, admin_client, client, dev, serve};
+#[doc(hidden)]
+pub use flower_server::{
+    backup, config,
+    consensus::{self, recent},
+    env,
+    group::{self, deploy, explain, export, import, service},
+    host::{self, cgroup, footprint},
+    http::{self, auth},
+    metrics,
+    net::{self, dial, forward, share},
     partition::{
+        self,
         read::{self, query, watch},
         write::{self, prepare, route},
     },
-    server::{lifecycle as node, logging, run},
+    server::{self, lifecycle as node, logging, run},
+    users, workers,
 };

@@ -3,12 +3,12 @@
 use std::process::ExitCode;
 
 #[cfg(feature = "mimalloc")]
-use flower_node::host::allocator::Allocator;
+use flower_server::host::allocator::Allocator;
 
 #[cfg(feature = "count-allocations")]
 #[global_allocator]
-static ALLOCATOR: flower_node::host::allocations::Counting<Allocator> =
-    flower_node::host::allocations::Counting(Allocator);
+static ALLOCATOR: flower_server::host::allocations::Counting<Allocator> =
+    flower_server::host::allocations::Counting(Allocator);
 
 /// Chosen with `cargo e2e bench allocator`.
 #[cfg(all(feature = "mimalloc", not(feature = "count-allocations")))]
@@ -16,5 +16,5 @@ static ALLOCATOR: flower_node::host::allocations::Counting<Allocator> =
 static ALLOCATOR: Allocator = Allocator;
 
 fn main() -> ExitCode {
-    flower_node::cli::run()
+    flower_cli::run()
 }

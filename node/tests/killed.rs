@@ -15,7 +15,7 @@ use flower_api::{
     admin::{AdminApi, Deploy},
     report::{BuildInfo, Report},
 };
-use flower_node::admin_client::AdminClient;
+use flower_cli::admin_client::AdminClient;
 
 use crate::common::{
     Node, eventually,

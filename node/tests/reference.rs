@@ -3,7 +3,7 @@
 
 use std::{fmt::Write as _, fs, path::PathBuf};
 
-use flower_node::{cli, config, metrics};
+use flower_server::{config, metrics};
 
 fn check(page: &str, expected: &str) {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
@@ -64,7 +64,7 @@ fn settings() {
 
 #[test]
 fn commands() {
-    let mut root = cli::command().term_width(100);
+    let mut root = flower_cli::command().term_width(100);
     root.build();
     let mut page = "# The `flower` command\n\n\
         The same executable is the server and the client. Every command that prints a result \

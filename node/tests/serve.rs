@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::admin::{Fence, path};
-use flower_node::{auth::Tokens, host::Host, service::ServeSettings};
+use flower_server::{group::service::ServeSettings, host::Host, http::auth::Tokens};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 

@@ -8,7 +8,7 @@ use std::sync::{
 };
 
 use flower_api::admin::{AdminApi, Deploy};
-use flower_node::admin_client::AdminClient;
+use flower_cli::admin_client::AdminClient;
 
 use crate::common::{
     COUNTER, fence,

@@ -8,7 +8,9 @@ use std::{
 };
 
 use flower_api::limits::KIB;
-use flower_node::{auth::Tokens, config::WatchLimits, host::Host, service::ServeSettings};
+use flower_server::{
+    config::WatchLimits, group::service::ServeSettings, host::Host, http::auth::Tokens,
+};
 use http::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

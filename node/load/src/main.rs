@@ -110,7 +110,7 @@ struct RunArgs {
     )]
     token: Option<String>,
     #[command(flatten)]
-    tls: flower_node::client::TlsArgs,
+    tls: flower_cli::client::TlsArgs,
     /// Number of concurrent clients.
     #[arg(long, default_value_t = 16, value_parser = clap::value_parser!(u32).range(1..=256))]
     clients: u32,

@@ -10,7 +10,7 @@ use std::{
 
 use bytes::Bytes;
 use flower_api::wire::header;
-use flower_node::client::{self, Api, BadUrl, Connector, Stream};
+use flower_cli::client::{self, Api, BadUrl, Connector, Stream};
 use http::Method;
 use serde_json::Value;
 

@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use flower_api::wire::{Outcome, Problem, header};
-use flower_node::{client::Stream, dial::BufferedResponse};
+use flower_cli::client::Stream;
+use flower_server::net::dial::BufferedResponse;
 use http::Method;
 use serde_json::{Value, json};
 

@@ -12,7 +12,7 @@ use flower_api::{
     Revision,
     watch::{Change, Changed, Failed, Moved, Open, Opened, Query, Same, Step, frame},
 };
-use flower_node::client::{Stream, sse::Event};
+use flower_cli::client::{Stream, sse::Event};
 use http::Method;
 use rand::{Rng, rngs::StdRng};
 use serde::de::DeserializeOwned;

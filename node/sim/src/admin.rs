@@ -5,7 +5,7 @@ use flower_api::{
     admin::{AdminError, Endpoint},
     transport::{AdminRequest, AdminResponse, AdminTransport},
 };
-use flower_node::admin_client::limit;
+use flower_cli::admin_client::limit;
 use http::Method;
 
 use crate::http::Http;

@@ -9,8 +9,8 @@ use flower_api::{
     report::{Report, Role},
     wire::{Problem, header},
 };
+use flower_cli::client::Stream;
 use flower_load::target::{self, Ended, Target};
-use flower_node::client::Stream;
 use http::Method;
 use serde_json::Value;
 

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use flower_node::env::{
+use flower_server::env::{
     ByteStream, Clock, Env, Fut, LaneId, Listener, Mono, Net, NoProbe, SeedTree, Tasks,
 };
 use flower_store::SimDisk;

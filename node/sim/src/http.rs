@@ -4,10 +4,8 @@
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use flower_node::{
-    client::{Chunks, Stream},
-    dial::Dialer,
-};
+use flower_cli::client::{Chunks, Stream};
+use flower_server::net::dial::Dialer;
 use http::{Method, Request, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use hyper_util::{
@@ -16,9 +14,9 @@ use hyper_util::{
 };
 
 pub use flower_load::target::NoAnswer;
-pub use flower_node::dial::BufferedResponse;
+pub use flower_server::net::dial::BufferedResponse;
 #[doc(hidden)]
-pub use flower_node::dial::BufferedResponse as Answer;
+pub use flower_server::net::dial::BufferedResponse as Answer;
 
 use crate::{
     audit::Audit,

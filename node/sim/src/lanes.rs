@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use flower_node::env::{Job, LaneGone, LaneId, LaneLocal, Lanes, SeedTree};
+use flower_server::env::{Job, LaneGone, LaneId, LaneLocal, Lanes, SeedTree};
 use rand::{Rng, rngs::StdRng};
 use tokio::sync::mpsc;
 

@@ -12,16 +12,17 @@ use std::{
 use flower_api::sizing::Workload;
 use flower_api::{GroupId, MemberId};
 use flower_engine::Limits;
-use flower_node::{
-    auth::Tokens,
+use flower_server::{
     consensus::{Consensus, ConsensusSettings, Timing},
     env::{Env, Fatal, SeedTree},
-    footprint::Meter,
-    host::Host,
+    group::service::{ServeSettings, Service},
+    host::{Host, footprint::Meter},
+    http::auth::Tokens,
     metrics::Metrics,
-    node::NodeSettings,
-    run::{Parts, Running},
-    service::{ServeSettings, Service},
+    server::{
+        lifecycle::NodeSettings,
+        run::{Parts, Running},
+    },
 };
 use flower_store::{DirSettings, SimDisk};
 use tokio::sync::mpsc;

@@ -327,8 +327,8 @@ pub async fn send(admin: &SimAdmin, to: Ordinal, call: Sent) -> Result<(), Admin
 
 #[cfg(test)]
 mod tests {
-    use flower_node::config::{Config, Given};
     use flower_operator::controller::build::statefulset::statefulset;
+    use flower_server::config::{Config, Given};
     use serde_json::Value;
 
     use super::*;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use flower_api::MemberId;
-use flower_node::env::SeedTree;
+use flower_server::env::SeedTree;
 use flower_store::{Disk, FileName, SimDisk, sabotage};
 use rand::RngCore;
 use turmoil::Sim;

@@ -14,11 +14,11 @@ use flower_api::{
     backup::{BackupStatus, Store},
     report::Role,
 };
-use flower_node::{
-    auth::Tokens,
+use flower_server::{
     backup::BackupSettings,
     env::{Clock, Env, Fut, Mono, RealClock},
-    service::ServeSettings,
+    group::service::ServeSettings,
+    http::auth::Tokens,
 };
 use flower_store::RealDisk;
 use serde_json::{Value, json};

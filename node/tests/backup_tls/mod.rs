@@ -8,7 +8,7 @@ mod s3;
 mod tenants;
 mod tls;
 
-use flower_node::client::{Api, BufferedResponse};
+use flower_cli::client::{Api, BufferedResponse};
 use serde_json::Value;
 
 use crate::{

@@ -4,7 +4,7 @@ use std::{io::Write, path::Path};
 
 use clap::Parser;
 use flower_api::manifest::Table;
-use flower_node::cli::table::read::{Options, Source};
+use flower_cli::table::read::{Options, Source};
 use indicatif::ProgressBar;
 use proptest::prelude::*;
 use serde_json::{Value, json};

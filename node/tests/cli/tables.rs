@@ -5,7 +5,7 @@ use std::{
     process::{Output, Stdio},
 };
 
-use flower_node::client::Api;
+use flower_cli::client::Api;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 

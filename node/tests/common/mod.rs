@@ -16,7 +16,7 @@ use flower_api::{
     admin::{AdminApi, Endpoint, Fence},
     report::Report,
 };
-use flower_node::{
+use flower_cli::{
     admin_client::AdminClient,
     client::{Connector, TlsArgs},
 };

@@ -7,7 +7,7 @@ use flower_api::{
     admin::{Bootstrap, path},
     backup::{BackupStatus, Store},
 };
-use flower_node::{auth::Tokens, backup::BackupSettings, service::ServeSettings};
+use flower_server::{backup::BackupSettings, group::service::ServeSettings, http::auth::Tokens};
 use serde_json::{Value, json};
 
 use super::{

@@ -13,9 +13,9 @@ use std::{
     sync::Arc,
 };
 
-use flower_node::{
-    auth::Tokens,
+use flower_server::{
     env::{Clock, Env, Fut, Mono, RealClock},
+    http::auth::Tokens,
 };
 use flower_store::RealDisk;
 use serde_json::Value;

@@ -4,7 +4,7 @@ use flower_api::{
     MemberId,
     admin::{AddLearner, OfMember, path},
 };
-use flower_node::service::ServeSettings;
+use flower_server::group::service::ServeSettings;
 
 use super::{TestNode, no_fence, until};
 

@@ -13,16 +13,17 @@ use flower_api::{
     report::{Identity, Report},
     wire::Problem,
 };
-use flower_node::{
-    auth::Tokens,
+use flower_server::{
     consensus::{ConsensusSettings, FixedSecrets, Timing},
     env::Env,
-    footprint::Meter,
-    host::Host,
+    group::service::ServeSettings,
+    host::{Host, footprint::Meter},
+    http::auth::Tokens,
     metrics::Metrics,
-    node::NodeSettings,
-    run::{Parts, Running},
-    service::ServeSettings,
+    server::{
+        lifecycle::NodeSettings,
+        run::{Parts, Running},
+    },
 };
 use flower_store::{DirSettings, RealDisk};
 use http::{HeaderMap, Method, Request, StatusCode, request::Builder};

@@ -1,0 +1,240 @@
+//! `flower backup`: takes, verifies and lists backups.
+
+use std::time::{Duration, Instant};
+
+use clap::{Args, Subcommand};
+use flower_api::{
+    ClusterId, GroupId,
+    admin::{AdminApi, AdminError},
+    backup::{Job, Phase, Snapshot, Source, TakeBackup, Window},
+    report::Role,
+};
+use flower_server::backup::{
+    catalog::{self, Catalog, format_time, format_window},
+    lineage,
+};
+use serde::Serialize;
+
+use super::{AdminTarget, Failure, Output, print, progress, restore::StoreArgs, status};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long polling continues while the group changes its leader.
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(super) struct BackupArgs {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    create: CreateArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Take a snapshot and wait until it is in the archive (the default).
+    Create(CreateArgs),
+    /// Run a restore drill on the leader and compare state checksums.
+    Verify(AdminTarget),
+    /// Show the recoverable window and the last snapshot and drill.
+    Status(AdminTarget),
+    /// List the windows and snapshots in an archive. Needs no running node.
+    List(StoreArgs),
+}
+
+#[derive(Debug, Args)]
+struct CreateArgs {
+    /// Name of the snapshot. If one has this name already, no other is taken.
+    #[arg(long)]
+    name: Option<String>,
+    #[command(flatten)]
+    at: AdminTarget,
+}
+
+pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failure> {
+    let (target, name, verify) = match args.action.unwrap_or(Action::Create(args.create)) {
+        Action::Create(CreateArgs { name, at }) => (at, name, false),
+        Action::Verify(at) => (at, None, true),
+        Action::Status(at) => return show_status(&at, output).await,
+        Action::List(store) => return list(&store, output).await,
+    };
+    let name = name.unwrap_or_else(|| uuid::Uuid::now_v7().to_string());
+    let job = complete(&target, &TakeBackup { name, verify }).await?;
+    if output == Output::Json {
+        return print::json(&job);
+    }
+    if let Some(snapshot) = &job.snapshot {
+        print::line(format!("Backed up {}.", describe(snapshot)));
+    }
+    if let Some(restored) = &job.restored {
+        print::line(format!(
+            "Verified revision {}: the restored and live states both have checksum {}.",
+            restored.revision.0, restored.state_checksum
+        ));
+    }
+    Ok(())
+}
+
+async fn complete(target: &AdminTarget, call: &TakeBackup) -> Result<Job, Failure> {
+    let (client, at) = target.client()?;
+    let mut job = client.backup(&at, call).await?;
+    let bar = progress::bytes(
+        if call.verify {
+            "Verifying"
+        } else {
+            "Uploading"
+        },
+        0,
+    );
+    let mut heard = Instant::now();
+    while job.phase == Phase::Running {
+        bar.set_length(job.total_bytes.max(1));
+        bar.set_position(job.done_bytes);
+        tokio::time::sleep(POLL_INTERVAL).await;
+        match client.backup(&at, call).await {
+            Ok(polled) => (job, heard) = (polled, Instant::now()),
+            Err(AdminError::Refused(_) | AdminError::Unreachable { .. })
+                if heard.elapsed() < FAILOVER_TIMEOUT => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    job.error
+        .take()
+        .map_or(Ok(job), |why| Err(Failure::refused(why)))
+}
+
+fn describe(snapshot: &Snapshot) -> String {
+    let name = snapshot.name.as_deref().unwrap_or("automatic");
+    let (time, size) = (format_time(snapshot.at_ms), print::bytes(snapshot.bytes));
+    format!(
+        "revision {} at {time} ({name}, {size})",
+        snapshot.revision.0
+    )
+}
+
+fn describe_source(source: &Source) -> String {
+    let time = format_time(source.time_ms);
+    format!(
+        "cluster {} at revision {} ({time})",
+        source.cluster, source.revision
+    )
+}
+
+async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure> {
+    let (client, at) = target.client()?;
+    let mut report = client.report(&at).await?;
+    if report.role != Role::Leader {
+        let leader = report.leader.zip(report.configuration);
+        let leader = leader.and_then(|(id, all)| status::sibling_url(&at, all.members.get(&id)?));
+        let leader = leader.ok_or_else(|| Failure::refused("the group has no leader"))?;
+        report = client.report(&leader).await?;
+    }
+    let status = report.backup.unwrap_or_default();
+    if output == Output::Json {
+        return print::json(&status);
+    }
+    if !status.enabled {
+        print::line("Backups are off. Set FLOWER_BACKUP_URL on every node to enable them.");
+        return Ok(());
+    }
+    let drill = status.last_drill.map(|drill| match drill.error {
+        Some(why) => format!("failed at {}: {why}", format_time(drill.at_ms)),
+        None => format!("passed at {}", format_time(drill.at_ms)),
+    });
+    for (label, value) in [
+        ("Recoverable", status.window.as_ref().map(format_window)),
+        (
+            "Unarchived",
+            status.unarchived_ms.map(|ms| format!("{ms} ms")),
+        ),
+        ("Last snapshot", status.last_snapshot.as_ref().map(describe)),
+        ("Last drill", drill),
+        ("Error", status.error),
+    ] {
+        print::line(format!("{label:<15}{}", value.as_deref().unwrap_or("none")));
+    }
+    if let Some(source) = &status.restored_from {
+        print::line(format!(
+            "{:<15}{}",
+            "Restored from",
+            describe_source(source)
+        ));
+    }
+    for why in &status.warnings {
+        print::line(format!("{:<15}{why}", "Warning"));
+    }
+    Ok(())
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Timeline {
+    cluster: ClusterId,
+    group: GroupId,
+    recovery: u32,
+    windows: Vec<Window>,
+    snapshots: Vec<Snapshot>,
+    damage: Vec<String>,
+    warnings: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restored_from: Option<Source>,
+}
+
+async fn timelines(store: &StoreArgs) -> anyhow::Result<Vec<Timeline>> {
+    let (root, mut all) = (store.open()?.patient(), Vec::new());
+    for cluster in catalog::clusters(&root).await? {
+        for group in catalog::groups(&root, &cluster).await? {
+            let folder = catalog::group_folder(&root, &cluster, group);
+            let restored_from = lineage::source_of(&folder).await?;
+            for recovery in catalog::timelines(&folder).await? {
+                let timeline = catalog::timeline_folder(&folder, recovery);
+                let mut catalog = Catalog::read(&timeline).await?;
+                catalog.check_objects(&timeline).await?;
+                all.push(Timeline {
+                    cluster: cluster.clone(),
+                    group,
+                    recovery,
+                    windows: catalog.windows(),
+                    snapshots: catalog.snapshots(),
+                    damage: catalog.damage(),
+                    warnings: catalog.ambiguous_times(),
+                    restored_from: restored_from.clone(),
+                });
+            }
+        }
+    }
+    Ok(all)
+}
+
+async fn list(store: &StoreArgs, output: Output) -> Result<(), Failure> {
+    let all = progress::showing("Reading the archive", timelines(store)).await;
+    let all = all.map_err(|error| Failure::here(format!("{error:#}")))?;
+    if output == Output::Json {
+        return print::json(&all);
+    }
+    if all.is_empty() {
+        print::line("There are no backups at this URL.");
+    }
+    for one in all {
+        let (cluster, group, recovery) = (one.cluster, one.group.0, one.recovery);
+        print::line(format!(
+            "Cluster {cluster}, group {group}, timeline {recovery}"
+        ));
+        if let Some(source) = &one.restored_from {
+            print::line(format!("  Source       {}", describe_source(source)));
+        }
+        for window in &one.windows {
+            print::line(format!("  Recoverable  {}", format_window(window)));
+        }
+        for snapshot in &one.snapshots {
+            print::line(format!("  Snapshot     {}", describe(snapshot)));
+        }
+        for why in &one.warnings {
+            print::line(format!("  Warning      {why}"));
+        }
+        for why in &one.damage {
+            print::line(format!("  Damaged      {why}"));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! Reads, builds and checks an application's bundle on the client side.
+
+mod esbuild;
+
+use std::{
+    fs::File,
+    io::{self, Read},
+    path::{Path, PathBuf},
+};
+
+use flower_api::{
+    admin::{Deployed, Fence},
+    limits,
+    manifest::Manifest,
+};
+use flower_engine::{
+    js,
+    lint::{self, Found},
+};
+use flower_server::config::CallLimits;
+
+use esbuild::Esbuild;
+
+/// The preconditions of a manual request: no FlowerCluster and no expected configuration.
+pub(crate) fn manual_fence() -> Fence {
+    Fence {
+        configuration: None,
+        deployment: None,
+        uid: String::new(),
+        generation: 0,
+        adopt: false,
+    }
+}
+
+/// Reads a bundle from a file, or from standard input for `-`.
+pub(crate) fn given(app: &Path) -> Result<String, String> {
+    if app != Path::new("-") {
+        return read(app);
+    }
+    let bad = |why: String| format!("cannot read a bundle from standard input: {why}");
+    match source(io::stdin().lock()).map_err(|e| bad(e.to_string()))? {
+        text if text.is_empty() => Err(bad("it is empty".to_owned())),
+        text => Ok(text),
+    }
+}
+
+/// The bundle of an application. A self-contained JavaScript module is used as it is.
+pub(crate) fn read(app: &Path) -> Result<String, String> {
+    let text = read_entry(app)?;
+    if !needs_bundler(app, &text) {
+        return Ok(text);
+    }
+    let bundle = Esbuild::new(app).and_then(|esbuild| esbuild.bundle());
+    bundle.map_err(|e| format!("cannot bundle {}: {e}", app.display()))
+}
+
+/// The files that the result of [`read`] depends on; `None` if the application does not build.
+pub(crate) fn inputs(app: &Path) -> Option<Vec<PathBuf>> {
+    match needs_bundler(app, &read_entry(app).ok()?) {
+        true => Esbuild::new(app).ok()?.inputs().ok(),
+        false => Some(vec![app.canonicalize().ok()?]),
+    }
+}
+
+fn needs_bundler(app: &Path, text: &str) -> bool {
+    let extension = app.extension().and_then(|extension| extension.to_str());
+    matches!(extension, Some("ts" | "mts" | "tsx" | "jsx")) || js::has_imports(text)
+}
+
+/// Reads the entry module without bundling it.
+pub(crate) fn read_entry(app: &Path) -> Result<String, String> {
+    let text = File::open(app).and_then(source);
+    text.map_err(|e| format!("cannot read bundle {}: {e}", app.display()))
+}
+
+fn source(input: impl Read) -> io::Result<String> {
+    // The node enforces its own limit; this one keeps a wrong file out of memory.
+    let limit = 2 * limits::BUNDLE_BYTES;
+    let mut bytes = Vec::new();
+    if input.take(limit + 1).read_to_end(&mut bytes)? as u64 > limit {
+        return Err(io::Error::other(format!(
+            "it exceeds the maximum bundle size of {limit} bytes"
+        )));
+    }
+    flower_server::host::text::decode(&bytes)
+}
+
+/// A bundle's declarations, and the problems found in it even though it loads. A gas limit ensures
+/// termination.
+pub(crate) fn inspect_bundle(source: &str, limits: &CallLimits) -> Option<(Manifest, Found)> {
+    let (limits, deadline) = (limits.engine(), js::Deadline::never());
+    let manifest = js::inspect(source, &limits, &deadline).ok()?;
+    let found = lint::look(source, &manifest, &limits).ok()?;
+    Some((manifest, found))
+}
+
+/// One line for each function or derived value that would always fail.
+pub(crate) fn errors(found: &Found) -> Vec<String> {
+    let misuses = found.misuses.iter().map(|misuse| {
+        let line = misuse
+            .line
+            .map(|line| format!(", {}", lint::location(misuse.file.as_deref(), line)));
+        let (name, line) = (&misuse.derived, line.unwrap_or_default());
+        format!("error: derived value {name}{line}: {}", misuse.what)
+    });
+    let missing = found.missing.iter();
+    let missing = missing.map(|missing| {
+        let place = lint::location(missing.file.as_deref(), missing.line);
+        format!("error: {place}: {}", missing.what)
+    });
+    misuses.chain(missing).collect()
+}
+
+/// A human-readable summary of a deployment.
+pub(crate) fn describe(deployed: &Deployed) -> String {
+    let hash: String = deployed.hash.chars().take(12).collect();
+    if !deployed.changed {
+        return format!("{hash} is already active; nothing changed");
+    }
+    let mut text = format!("{hash} is active");
+    for change in &deployed.changes {
+        text += &format!("\n  {change}");
+    }
+    text
+}

@@ -1,0 +1,240 @@
+//! `flower check`: inspects a bundle without deploying it.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use flower_api::manifest::Manifest;
+use flower_engine::{
+    Deployment, Isolate,
+    deploy::{Difference, Impact, compare},
+    jobs, js,
+    lint::{self, Found},
+};
+use flower_server::config::CallLimits;
+use serde::Serialize;
+
+use super::{AdminTarget, Failure, Output, bundle, print};
+
+#[derive(Debug, Args)]
+pub(super) struct CheckArgs {
+    /// The application's JavaScript or TypeScript entry module; - for a bundle on standard input.
+    app: PathBuf,
+    /// If the check passes, write the bundle to this file, for a ConfigMap or `kubectl flower deploy`.
+    #[arg(long, value_name = "FILE")]
+    emit: Option<PathBuf>,
+    /// Compare with the deployed application and exit with 3 if a change can lose data. Without
+    /// this flag, no node is contacted.
+    #[arg(long)]
+    deployed: bool,
+    #[command(flatten)]
+    at: AdminTarget,
+}
+
+/// The findings.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Report {
+    hash: String,
+    bytes: usize,
+    bytes_limit: u64,
+    heap_bytes: u64,
+    heap_limit: u64,
+    gas: u64,
+    gas_limit: u64,
+    manifest: Manifest,
+    #[serde(flatten)]
+    found: Found,
+    /// `None` if no node was contacted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    against: Option<Against>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Against {
+    /// The active deployment's hash, if any.
+    hash: Option<String>,
+    differences: Vec<Difference>,
+}
+
+pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure> {
+    let source = bundle::given(&args.app).map_err(Failure::here)?;
+    let limits = CallLimits::default();
+    let manifest = js::inspect(&source, &limits.engine(), &js::Deadline::never())
+        .map_err(|why| Failure::here(why.to_string()))?;
+    let deployment = Deployment::fresh(&source, manifest.clone());
+    let hash = deployment.hash.clone();
+    let isolate = Isolate::new(deployment.into(), &limits.engine())
+        .map_err(|why| Failure::here(why.to_string()))?;
+    let found = lint::look(&source, &manifest, &limits.engine())
+        .map_err(|why| Failure::here(why.to_string()))?;
+    let against = match args.deployed {
+        true => Some(differences(&args.at, &manifest).await?),
+        false => None,
+    };
+    let report = Report {
+        hash,
+        bytes: source.len(),
+        bytes_limit: limits.bundle,
+        heap_bytes: isolate.heap_bytes(),
+        heap_limit: limits.heap,
+        gas: isolate.gas(),
+        gas_limit: limits.gas,
+        found,
+        manifest,
+        against,
+    };
+    let losses = report.against.as_ref().map_or(0, Against::losses);
+    if let (Some(file), 0, None) = (&args.emit, losses, wrong(&report.found)) {
+        emit(&args.app, &source, file).map_err(Failure::here)?;
+    }
+    match output {
+        Output::Json => print::json(&report)?,
+        Output::Text => print(&report),
+    }
+    match (losses, wrong(&report.found), output) {
+        (0, None, _) => Ok(()),
+        // The report already contains the error.
+        (0, _, Output::Json) => Err(Failure::here("")),
+        (_, _, Output::Json) => Err(Failure::told()),
+        (0, Some(wrong), Output::Text) => Err(Failure::here(wrong)),
+        (many, _, Output::Text) => Err(Failure::refused(format!(
+            "{many} of these changes may lose data: the deployment will be rejected if existing \
+             rows do not match the new schema"
+        ))),
+    }
+}
+
+fn emit(app: &Path, source: &str, file: &Path) -> Result<(), String> {
+    let name = file.display();
+    if let Ok(existing) = file.canonicalize()
+        && bundle::inputs(app).is_some_and(|inputs| {
+            inputs
+                .iter()
+                .flat_map(fs::canonicalize)
+                .any(|input| input == existing)
+        })
+    {
+        return Err(format!(
+            "{name} is a source file of the application; choose another file for --emit"
+        ));
+    }
+    let directory = file.parent().map_or(Ok(()), fs::create_dir_all);
+    directory
+        .and_then(|()| fs::write(file, source))
+        .map_err(|e| format!("cannot write {name}: {e}"))
+}
+
+/// The reason why the bundle would fail regardless of the current deployment, if any.
+fn wrong(found: &Found) -> Option<&'static str> {
+    match (&found.misuses[..], &found.missing[..]) {
+        ([], []) => None,
+        ([], _) => Some("functions read undeclared tables or indexes"),
+        _ => Some("derived values use forbidden operations and would fail"),
+    }
+}
+
+impl Against {
+    fn losses(&self) -> usize {
+        let loses = |d: &&Difference| d.impact == Impact::LosesData;
+        self.differences.iter().filter(loses).count()
+    }
+}
+
+async fn differences(at: &AdminTarget, manifest: &Manifest) -> Result<Against, Failure> {
+    let (client, at) = at.client()?;
+    let running = client.deployment(&at).await?;
+    let (hash, before) = running.map_or((None, Manifest::default()), |running| {
+        (Some(running.hash), running.manifest)
+    });
+    Ok(Against {
+        hash,
+        differences: compare(&before, manifest),
+    })
+}
+
+fn print(report: &Report) {
+    let short: String = report.hash.chars().take(12).collect();
+    print::line(format_args!(
+        "{short} loads: source {} of {}, heap {} of {}, gas {} of {}",
+        print::bytes(report.bytes as u64),
+        print::bytes(report.bytes_limit),
+        print::bytes(report.heap_bytes),
+        print::bytes(report.heap_limit),
+        report.gas,
+        report.gas_limit,
+    ));
+    let names = |names: Vec<&String>| match names.is_empty() {
+        true => "none".to_owned(),
+        false => names.into_iter().cloned().collect::<Vec<_>>().join(", "),
+    };
+    let tables = report.manifest.tables.iter();
+    for (name, table) in tables.filter(|(name, _)| !jobs::is_hidden(name)) {
+        print::line(format_args!(
+            "  table {name}, indexes: {}",
+            names(table.indexes.keys().collect())
+        ));
+    }
+    print::line(format_args!(
+        "  derived values: {}",
+        names(report.manifest.derived.keys().collect())
+    ));
+    print::line(format_args!(
+        "  functions: {}",
+        names(report.manifest.functions.keys().collect())
+    ));
+    for (name, declaration) in &report.manifest.jobs {
+        print::line(format_args!("  {} {name}", declaration.kind));
+    }
+    print_found(&report.found);
+    if let Some(against) = &report.against {
+        print_against(against, &report.hash);
+    }
+}
+
+fn print_found(found: &Found) {
+    for error in bundle::errors(found) {
+        print::line(format_args!("  {error}"));
+    }
+    for place in &found.whole_tables {
+        print::line(format_args!(
+            "  {}: {} scans the whole table {}; use an index range to read only matching \
+             rows",
+            lint::location(place.file.as_deref(), place.line),
+            place.text,
+            place.table
+        ));
+    }
+    for advice in &found.advice {
+        print::line(format_args!("  {advice}"));
+    }
+}
+
+fn print_against(against: &Against, checked: &str) {
+    match &against.hash {
+        None => print::line("nothing is deployed yet"),
+        Some(hash) if hash == checked => print::line("this bundle is already deployed"),
+        Some(hash) => {
+            let hash: String = hash.chars().take(12).collect();
+            print::line(format_args!("compared with the active deployment {hash}:"));
+            if against.differences.is_empty() {
+                print::line("  changes code only");
+            }
+            for Difference { impact, what } in &against.differences {
+                print::line(format_args!("  {:<15} {what}", word(*impact)));
+            }
+        }
+    }
+}
+
+fn word(impact: Impact) -> &'static str {
+    match impact {
+        Impact::Safe => "safe",
+        Impact::NeedsBuild => "needs a build",
+        Impact::BreaksClients => "breaks clients",
+        Impact::LosesData => "loses data",
+    }
+}

@@ -1,0 +1,283 @@
+//! `flower deploy` and `flower prepare-stop`.
+
+mod staging;
+
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+
+use clap::Args;
+use flower_api::{
+    admin::{AdminApi, AdminError, Deploy, Deployed, Endpoint, code, path},
+    partitions::{self, WARNING},
+    report::BuildInfo,
+    transport::{AdminRequest, AdminTransport, Patience},
+};
+use flower_server::config::CallLimits;
+use serde::Serialize;
+
+use super::{
+    AdminTarget, Failure, Output, admin_client::AdminClient, bundle, print, progress::showing,
+    status::admin_url,
+};
+
+/// Polling interval for a backfill.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// How long to retry an unresponsive node, since a backfill can outlast a restart.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Args)]
+pub(super) struct DeployArgs {
+    /// The application, a JavaScript or TypeScript module; - for standard input.
+    #[arg(required_unless_present = "Switch", conflicts_with = "Switch")]
+    app: Option<PathBuf>,
+    /// Backfill indexes and derived values, but keep the current version active.
+    #[arg(long, conflicts_with = "Switch")]
+    stage: bool,
+    /// Go ahead even if some partitions' rows do not fit; they keep their current version.
+    #[arg(long, conflicts_with_all = ["stage", "abort"])]
+    allow_partial: bool,
+    #[command(flatten)]
+    switch: staging::Switch,
+    #[command(flatten)]
+    at: AdminTarget,
+}
+
+pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failure> {
+    let Some(app) = &args.app else {
+        return staging::switch(&args.at.client()?, &args.switch, args.allow_partial, output).await;
+    };
+    let source = bundle::given(app).map_err(Failure::here)?;
+    let (client, at) = args.at.client()?;
+    let call = Deploy {
+        fence: bundle::manual_fence(),
+        source,
+        managed_by: None,
+    };
+    let looked = bundle::inspect_bundle(&call.source, &CallLimits::default());
+    for error in looked.iter().flat_map(|(_, found)| bundle::errors(found)) {
+        print::complain(format_args!("{}: {error}", app.display()));
+    }
+    if args.stage {
+        return staging::stage(&(client, at), call.source, output).await;
+    }
+    let what = format!("deploying {}", app.display());
+    let path = match args.allow_partial {
+        true => partitions::path::DEPLOY_PARTIAL,
+        false => path::DEPLOY,
+    };
+    let deployed = match showing(&what, deploy_at_leader(&client, &at, path, &call)).await {
+        Ok(deployed) => deployed,
+        Err(error) => match begun(&error) {
+            None => return Err(error.into()),
+            Some(deployed) => {
+                warn(&deployed);
+                let ended = built(&client, &at, &deployed.hash, |b| print::complain(b)).await?;
+                ended.map_err(Failure::here)?;
+                rolled_out(&client, &at, call, &deployed.hash).await?;
+                deployed
+            }
+        },
+    };
+    match output {
+        Output::Json => print::json(&deployed),
+        Output::Text => {
+            print::line(bundle::describe(&deployed));
+            Ok(())
+        }
+    }
+}
+
+/// Names the groups that could not be validated, before the rollout starts to wait for them.
+fn warn(deployed: &Deployed) {
+    let warnings = deployed.changes.iter().filter(|c| c.starts_with(WARNING));
+    warnings.for_each(print::complain);
+}
+
+/// Waits until the named partitions have accepted or rejected the bundle that `_` runs.
+async fn rolled_out(
+    client: &AdminClient,
+    at: &Endpoint,
+    mut call: Deploy,
+    hash: &str,
+) -> Result<(), Failure> {
+    if client.report(at).await?.partitioning.unwrap_or_default() == Default::default() {
+        return Ok(());
+    }
+    // The precondition keeps the repeated request from undoing a later deployment.
+    let active = client
+        .deployment(at)
+        .await?
+        .filter(|active| active.hash == hash);
+    call.fence.deployment = Some(
+        active
+            .ok_or_else(|| Failure::here("superseded by another deployment"))?
+            .revision,
+    );
+    loop {
+        match deploy_at_leader(client, at, path::DEPLOY, &call).await {
+            Err(AdminError::Refused(problem)) if problem.code == code::BUILDING => {
+                print::complain(problem.detail.split(';').next().unwrap_or_default());
+            }
+            result => return Ok(result.map(drop)?),
+        }
+    }
+}
+
+/// The pending deployment in a `building` error.
+pub(crate) fn begun(error: &AdminError) -> Option<Deployed> {
+    match error {
+        AdminError::Refused(problem) if problem.code == code::BUILDING => {
+            serde_json::from_value(problem.data.clone()?).ok()
+        }
+        _ => None,
+    }
+}
+
+/// Shows the progress of this bundle's backfill until the bundle is active. The inner error is a
+/// human-readable reason why the backfill has ended without activating it.
+pub(crate) async fn built(
+    client: &AdminClient,
+    at: &Endpoint,
+    hash: &str,
+    mut tell: impl FnMut(&BuildInfo),
+) -> Result<Result<(), String>, AdminError> {
+    let mut answered = Instant::now();
+    loop {
+        let found = match client.deployment(at).await {
+            Ok(found) => found,
+            Err(error) if may_pass(&error) && answered.elapsed() < PATIENCE => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            Err(error) => return Err(error),
+        };
+        answered = Instant::now();
+        let Some(found) = found else {
+            return Ok(Err("no deployment is active".to_owned()));
+        };
+        match (found.build, found.failed_build) {
+            (Some(build), _) if build.hash == hash && build.stage.is_none() => tell(&build),
+            _ if found.hash == hash => return Ok(Ok(())),
+            (None, Some(failed)) if failed.hash == hash => {
+                return Ok(Err(format!(
+                    "the build failed and the previous deployment remains active: {}",
+                    failed.why
+                )));
+            }
+            _ => return Ok(Err("superseded by another deployment".to_owned())),
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Whether a restarting node could explain the error.
+fn may_pass(error: &AdminError) -> bool {
+    match error {
+        AdminError::Unreachable { .. } => true,
+        AdminError::Refused(problem) => problem.retryable,
+        AdminError::Garbled { .. } => false,
+    }
+}
+
+/// Deploys through the given node or, if it does not lead, through the leader that it names.
+async fn deploy_at_leader(
+    client: &AdminClient,
+    at: &Endpoint,
+    path: &'static str,
+    call: &Deploy,
+) -> Result<Deployed, AdminError> {
+    let refused = match post(client, at, path, call).await {
+        Err(error) if error.code() == Some(code::NOT_LEADER) => error,
+        other => return other,
+    };
+    let report = client.report(at).await?;
+    let leader = report.leader.zip(report.configuration);
+    let address = leader.and_then(|(id, configuration)| configuration.members.get(&id).cloned());
+    match address.as_deref().and_then(admin_url) {
+        Some(leader) => post(client, &leader, path, call).await,
+        None => Err(refused),
+    }
+}
+
+/// Sends a deployment request, and repeats it while the partitions are being validated.
+pub(crate) async fn post(
+    client: &AdminClient,
+    at: &Endpoint,
+    path: &'static str,
+    body: &impl Serialize,
+) -> Result<Deployed, AdminError> {
+    let request = AdminRequest::with(at, path, Patience::Long, body)?;
+    loop {
+        match client.exchange(at, request.clone()).await?.decoded(at) {
+            Err(AdminError::Refused(problem))
+                if problem.code == code::BUILDING && problem.data.is_none() =>
+            {
+                print::complain(problem.detail.split(';').next().unwrap_or_default());
+            }
+            result => return result,
+        }
+    }
+}
+
+pub(super) async fn prepare_stop(at: AdminTarget, output: Output) -> Result<(), Failure> {
+    let (client, at) = at.client()?;
+    showing("transferring leadership", client.prepare_stop(&at)).await?;
+    match output {
+        Output::Json => print::json(&serde_json::json!({ "safeToStop": true })),
+        Output::Text => {
+            print::line(format_args!(
+                "{} is not the leader and is marked not ready; it can be stopped",
+                at.0
+            ));
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flower_api::{admin::ActiveDeployment, wire::Problem};
+    use tokio::{
+        io::{AsyncReadExt, AsyncWriteExt},
+        net::TcpListener,
+    };
+
+    use super::*;
+
+    #[tokio::test]
+    async fn follows_a_backfill_across_a_node_restart() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let at = Endpoint(format!("http://{}", listener.local_addr().unwrap()));
+        let starts = Problem::new(503, "not-ready", "t", "it is opening its data").retryable();
+        let active = ActiveDeployment {
+            hash: "h".into(),
+            revision: flower_api::Revision(1),
+            managed_by: None,
+            manifest: flower_api::manifest::Manifest::default(),
+            build: None,
+            failed_build: None,
+        };
+        let node = async {
+            drop(listener.accept().await.unwrap());
+            let mut open = Vec::new();
+            for (status, body) in [
+                (503, serde_json::to_string(&starts).unwrap()),
+                (200, serde_json::to_string(&active).unwrap()),
+            ] {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                assert!(stream.read(&mut [0; 4_096]).await.unwrap() > 0);
+                let length = body.len();
+                let head = format!("HTTP/1.1 {status} x\r\nconnection: close\r\n");
+                let answer = format!("{head}content-length: {length}\r\n\r\n{body}");
+                stream.write_all(answer.as_bytes()).await.unwrap();
+                open.push(stream);
+            }
+            open
+        };
+        let client = AdminClient::default();
+        let (built, _) = tokio::join!(built(&client, &at, "h", |_| {}), node);
+        assert_eq!(built.unwrap(), Ok(()));
+    }
+}

@@ -1,0 +1,407 @@
+//! `flower dev`: a local node or cluster whose application is redeployed when its files change.
+//! It uses the admin API like any other client; a rejected bundle leaves the previous one active.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+
+use std::{
+    net::{Ipv4Addr, TcpListener},
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::Duration,
+};
+
+use flower_api::{
+    ClusterId,
+    admin::{AdminApi, AdminError, Bootstrap, Deploy, Deployed, Endpoint, path},
+    limits::MIB,
+    report::{BuildInfo, Lifecycle, Report},
+};
+use flower_server::{
+    config::{BadSettings, Config, Given, WriteOptions, unknown_variables},
+    host::{
+        Host,
+        cgroup::{Cgroup, memory_limit},
+    },
+    server::{logging, run::Running},
+    users::ProviderOptions,
+};
+
+use super::{
+    admin_client::AdminClient,
+    serve::{Prepared, Signals, abort_on_panic, environment, parts, runtime},
+};
+use crate::{DevArgs, bundle, deploy};
+
+mod clock;
+mod cluster;
+mod form;
+mod layout;
+mod say;
+mod watch;
+
+use clock::TestClock;
+use layout::{Layout, Size};
+use say::Say;
+
+/// A modest default, since a development machine runs other programs too.
+const MEMORY_BYTES: u64 = 512 * MIB;
+/// Shows the application's log lines and exceptions, and little else.
+const FILTER: &str = "error,openraft=off,app=info";
+/// A front end under development is served from another local port.
+const ORIGINS: &str = "http://localhost:*,http://127.0.0.1:*,http://[::1]:*";
+/// Local nodes use neither tokens nor TLS, even if the shell is set up for a cluster that does.
+const NOT_HERE: [&str; 2] = ["FLOWER_AUTH_DIR", "FLOWER_TLS_DIR"];
+/// How long the node may take to elect itself.
+const START: Duration = Duration::from_secs(30);
+
+/// The flags of `flower dev` beyond [`DevArgs`].
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub(crate) struct Options {
+    #[command(flatten)]
+    size: Size,
+    /// For tests: deploy once and stop the application's clock. Each line of standard input
+    /// advances it by that many milliseconds, and the node exits when the input ends.
+    #[arg(long, conflicts_with_all = ["data", "replicas", "groups"])]
+    test_clock: bool,
+}
+
+/// Runs until Ctrl-C.
+pub fn run(args: DevArgs, json: bool) -> ExitCode {
+    run_with(&args, Options::default(), json)
+}
+
+/// Runs a node or a cluster until Ctrl-C.
+pub(crate) fn run_with(args: &DevArgs, options: Options, json: bool) -> ExitCode {
+    let say = Say::new(json);
+    match start(args, options, &say) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(why) => {
+            say.failed(&why);
+            ExitCode::from(crate::exit::FAILED)
+        }
+    }
+}
+
+fn start(args: &DevArgs, options: Options, say: &Say) -> Result<(), String> {
+    let layout = Layout::choose(args, options.size)?;
+    bundle::read_entry(&args.app)?;
+    let (_temporary, data) = match &args.data {
+        Some(folder) => (None, folder.clone()),
+        None => {
+            let made = tempfile::Builder::new()
+                .prefix("flower-dev-")
+                .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
+                .tempdir();
+            let made =
+                made.map_err(|e| format!("cannot create a temporary data directory: {e}"))?;
+            let path = made.path().to_owned();
+            (Some(made), path)
+        }
+    };
+    let (config, given) = settings(&data, args.port, environment(), &Host::default())?;
+    if let Some(layout) = layout {
+        return runtime()?.block_on(cluster::session(args, layout, &config, say));
+    }
+    logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
+    let prepared = Prepared::new(config, Host::default())?;
+    abort_on_panic();
+    runtime()?.block_on(session(args, options, prepared, &given, say))
+}
+
+/// The settings that make this a single local node are fixed. The environment may set the rest.
+fn settings(
+    data: &Path,
+    port: u16,
+    mut environment: Vec<(String, String)>,
+    host: &Host,
+) -> Result<(Config, Given), String> {
+    let wrong = unknown_variables(&environment);
+    if !wrong.is_empty() {
+        return Err(BadSettings(wrong).to_string());
+    }
+    environment.retain(|(name, _)| !NOT_HERE.contains(&name.as_str()));
+    let above = |by: u16| {
+        let port = port
+            .checked_add(by)
+            .ok_or("--port must be at most 65533, because the next two ports are also used")?;
+        Ok::<_, String>(port.to_string())
+    };
+    let (peer, admin) = (above(1)?, above(2)?);
+    let fixed = Given::of([
+        ("data", data.display().to_string()),
+        ("name", "dev".to_owned()),
+        ("advertise", format!("127.0.0.1:{peer}")),
+        ("listen", "127.0.0.1".to_owned()),
+        ("client-port", port.to_string()),
+        ("peer-port", peer),
+        ("admin-port", admin),
+    ]);
+    let given = fixed.or_environment(&environment).or(defaults(host));
+    let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
+    let config = Config {
+        dev: true,
+        ..config
+    };
+    Ok((config, given))
+}
+
+/// The settings that the environment can override.
+fn defaults(host: &Host) -> [(&'static str, String); 6] {
+    let cgroup = Cgroup::find(host);
+    let limit = memory_limit(host, cgroup.as_ref()).map_or(MEMORY_BYTES, |(limit, _)| limit);
+    [
+        ("memory-limit-bytes", limit.min(MEMORY_BYTES).to_string()),
+        ("log-format", "text".to_owned()),
+        ("log", FILTER.to_owned()),
+        ("cors-origins", ORIGINS.to_owned()),
+        ("error-details", "on".to_owned()),
+        ("stop-grace-ms", "0".to_owned()),
+    ]
+}
+
+/// Checks the ports first, because a node's own error would name flags that `dev` does not have.
+fn check_ports(ports: RangeInclusive<u16>) -> Result<(), String> {
+    for port in ports.clone() {
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).map_err(|e| {
+            format!(
+                "cannot listen on port {port}: {e}; flower dev uses ports {} to {}. \
+                 Choose another with --port",
+                ports.start(),
+                ports.end()
+            )
+        })?;
+    }
+    Ok(())
+}
+
+/// Runs the node from startup to shutdown.
+async fn session(
+    args: &DevArgs,
+    options: Options,
+    prepared: Prepared,
+    given: &Given,
+    say: &Say,
+) -> Result<(), String> {
+    let ports = prepared.config.ports;
+    check_ports(ports.client..=ports.admin)?;
+    let dev = Dev::new(args, &prepared.config);
+    prepared.tokens.set_provider(ProviderOptions::of(given));
+    let mut signals = Signals::new().map_err(|e| e.to_string())?;
+    // Fail at once if another process holds the data directory.
+    let mut parts = parts(prepared, Duration::ZERO)
+        .await
+        .map_err(|e| e.to_string())?;
+    parts.node.consensus.standalone = true;
+    let clock = options
+        .test_clock
+        .then(|| TestClock::install(&mut parts.env));
+    let tasks = parts.env.tasks.clone();
+    let running = Running::start_with(parts, WriteOptions::of(given))
+        .await
+        .map_err(|e| e.to_string())?;
+    let work = async {
+        dev.lead().await?;
+        let Some((clock, service)) = clock.zip(running.service()) else {
+            return dev.work(args.data.as_ref(), say).await;
+        };
+        say.started(&dev.app, &dev.url, &dev.admin.0, None);
+        if !dev
+            .deploy(bundle::read(&dev.app)?, &dev.url, false, say)
+            .await
+        {
+            return Err("the application was not deployed".to_owned());
+        }
+        clock.serve(&service.consensus, say).await;
+        Ok(())
+    };
+    let worked = tokio::select! {
+        worked = work => worked,
+        _ = signals.next() => Ok(()),
+        fatal = tasks.fatal() => Err(fatal.to_string()),
+    };
+    say.stopping();
+    let stopped = running.stop().await.map_err(|e| e.to_string());
+    worked.and(stopped)
+}
+
+/// Why a deployment failed.
+enum Refusal {
+    Call(AdminError),
+    Build(String),
+}
+
+struct Dev {
+    app: PathBuf,
+    client: AdminClient,
+    admin: Endpoint,
+    peer: String,
+    url: String,
+    limits: flower_server::config::CallLimits,
+}
+
+impl Dev {
+    fn new(args: &DevArgs, Config { ports, limits, .. }: &Config) -> Self {
+        Self {
+            app: args.app.clone(),
+            client: AdminClient::new(None),
+            admin: Endpoint(format!("http://127.0.0.1:{}", ports.admin)),
+            peer: format!("127.0.0.1:{}", ports.peer),
+            url: format!("http://127.0.0.1:{}", ports.client),
+            limits: *limits,
+        }
+    }
+
+    async fn work(&self, data: Option<&PathBuf>, say: &Say) -> Result<(), String> {
+        let url = &self.url;
+        let mut builds = watch::Builds::of(&self.app);
+        say.started(&self.app, url, &self.admin.0, data);
+        let mut hinted = false;
+        loop {
+            match builds.next().await {
+                Ok(source) => hinted |= self.deploy(source, url, !hinted, say).await,
+                Err(why) => say.failed(&why),
+            }
+        }
+    }
+
+    /// Deploys; true when it was accepted.
+    async fn deploy(&self, source: String, url: &str, hint: bool, say: &Say) -> bool {
+        let call = Deploy {
+            fence: bundle::manual_fence(),
+            source: source.clone(),
+            managed_by: None,
+        };
+        match self.active(&call, say).await {
+            Ok(deployed) => {
+                say.deployed(&self.app, &deployed);
+                let limits = self.limits;
+                let look = move || bundle::inspect_bundle(&source, &limits);
+                let looked = tokio::task::spawn_blocking(look).await;
+                if let Some((manifest, found)) = looked.ok().flatten() {
+                    say.found(&self.app, &bundle::errors(&found), &found.advice);
+                    if hint {
+                        say.hints(url, &manifest);
+                    }
+                }
+                true
+            }
+            Err(Refusal::Call(refused)) => {
+                let before = self.client.deployment(&self.admin).await;
+                say.refused(&self.app, &refused, !matches!(before, Ok(None)));
+                false
+            }
+            Err(Refusal::Build(why)) => {
+                say.failed(&format!("{}: {why}", self.app.display()));
+                false
+            }
+        }
+    }
+
+    /// Deploys, and waits until the deployment is active.
+    async fn active(&self, call: &Deploy, say: &Say) -> Result<Deployed, Refusal> {
+        let post = || deploy::post(&self.client, &self.admin, path::DEPLOY, call);
+        let error = match post().await {
+            Ok(deployed) => return Ok(deployed),
+            Err(error) => error,
+        };
+        let Some(deployed) = deploy::begun(&error) else {
+            return Err(Refusal::Call(error));
+        };
+        let tell = |build: &BuildInfo| say.building(&self.app, build);
+        let ended = deploy::built(&self.client, &self.admin, &deployed.hash, tell).await;
+        ended.map_err(Refusal::Call)?.map_err(Refusal::Build)?;
+        // Named partitions switch after `_`. Repeating the request waits for them.
+        while let Err(error) = post().await {
+            if deploy::begun(&error).is_none() {
+                return Err(Refusal::Call(error));
+            }
+        }
+        Ok(deployed)
+    }
+
+    /// Bootstraps a single-member group if necessary, and waits until the node leads.
+    async fn lead(&self) -> Result<(), String> {
+        let told = |e: AdminError| e.to_string();
+        let report = self.client.report(&self.admin).await.map_err(told)?;
+        match (report.identity.lifecycle, report.identity.member) {
+            (Lifecycle::Uninitialized, Some(member)) => {
+                let call = Bootstrap {
+                    fence: bundle::manual_fence(),
+                    cluster: ClusterId(uuid::Uuid::now_v7().to_string()),
+                    group: report.identity.group,
+                    member,
+                    address: self.peer.clone(),
+                    size: 1,
+                };
+                self.client
+                    .bootstrap(&self.admin, &call)
+                    .await
+                    .map_err(told)?;
+            }
+            (Lifecycle::Broken, _) => {
+                let why = report.identity.broken.unwrap_or_default();
+                return Err(format!("cannot use the --data directory: {why}"));
+            }
+            _ => {}
+        }
+        let ready = async {
+            while !self
+                .client
+                .report(&self.admin)
+                .await
+                .is_ok_and(|report| leads(&report))
+            {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let in_time = tokio::time::timeout(START, ready).await;
+        in_time.map_err(|_| {
+            format!(
+                "the node did not become the leader of its group within {} s",
+                START.as_secs()
+            )
+        })
+    }
+}
+
+fn leads(report: &Report) -> bool {
+    report.ready && report.formed && report.leader == report.identity.member
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with(variables: &[(&str, &str)]) -> Result<Config, String> {
+        let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        let environment = variables.iter().map(pair).collect();
+        settings(Path::new("/data"), 7800, environment, &Host::default()).map(|(config, _)| config)
+    }
+
+    #[test]
+    fn the_environment_overrides_all_but_the_local_node_settings() {
+        let plain = with(&[]).unwrap();
+        assert!(plain.cors.allows("http://localhost:5173"));
+        assert!(!plain.cors.allows("https://app.example"));
+        assert_eq!(plain.log_filter, FILTER);
+        let set = with(&[
+            ("FLOWER_CORS_ORIGINS", "https://app.example"),
+            ("FLOWER_LIMIT_ROWS_READ", "7"),
+            ("FLOWER_LOG", "info"),
+            ("FLOWER_CLIENT_PORT", "1"),
+            ("FLOWER_LISTEN", "0.0.0.0"),
+            ("FLOWER_AUTH_DIR", "/auth"),
+            ("FLOWER_URL", "http://127.0.0.1:7800"),
+        ])
+        .unwrap();
+        assert!(set.cors.allows("https://app.example"));
+        assert_eq!((set.limits.rows_read, &set.log_filter[..]), (7, "info"));
+        assert_eq!((set.ports.client, set.ports.admin), (7800, 7802));
+        assert!(set.listen.is_loopback() && set.auth_dir.is_none());
+        let wrong = with(&[("FLOWER_CORS_ORIGIN", "*")]).unwrap_err();
+        assert!(
+            wrong.contains("did you mean FLOWER_CORS_ORIGINS?"),
+            "{wrong}"
+        );
+    }
+}

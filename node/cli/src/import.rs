@@ -1,0 +1,300 @@
+//! `flower import`: verifies a whole export, then sends it in batches. Every step is safe to retry,
+//! so a lost response or a leader change only delays the import.
+
+mod application;
+
+use std::{
+    fs::File,
+    io::{BufRead, Read, Seek},
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use clap::Args;
+use flower_api::{
+    PartitionId,
+    admin::{AdminError, Endpoint},
+    export::{Import, Imported, PAGE_BYTES, Step},
+    wire::code,
+};
+use flower_server::host::text;
+use indicatif::ProgressBar;
+use serde::Serialize;
+
+use super::{
+    Failure, Output, PartitionTarget,
+    admin_client::AdminClient,
+    bundle,
+    export::{
+        Summary,
+        check::{Check, Whole, kind},
+        style,
+    },
+    print, progress, table,
+};
+
+/// The initial number of rows whose derived values are evaluated per step.
+const BUILD_ROWS: u64 = 256;
+/// How long to retry a node that was never reached.
+const REACH: Duration = Duration::from_secs(5);
+/// The delay between attempts.
+const PAUSE: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// An export file or, with --table, a file of rows; optionally gzipped; - for standard input.
+    file: PathBuf,
+    /// Insert the rows of a CSV, TSV, JSON or JSON Lines file into this table.
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
+    /// Timeout for each import step, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 120)]
+    timeout: u64,
+    #[command(flatten)]
+    at: PartitionTarget,
+    #[command(flatten)]
+    write: table::import::WriteArgs,
+    #[command(flatten)]
+    read: table::read::Options,
+}
+
+pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failure> {
+    if let Some(table) = &args.table {
+        let import = table::import::Import {
+            table,
+            file: &args.file,
+            read: &args.read,
+            write: &args.write,
+            timeout: Duration::from_secs(args.timeout),
+        };
+        return import.run(&args.at, output).await;
+    }
+    let mut file = opened(&args.file)?;
+    let whole = look(&args.file, &mut file)?;
+    let (client, at) = args.at.client()?;
+    let sender = Sender {
+        client,
+        at,
+        import: whole.end.sha256.clone(),
+        patience: Duration::from_secs(args.timeout),
+        bar: ProgressBar::new_spinner().with_style(style()),
+    };
+    let (client, at, partition) = (&sender.client, &sender.at, args.at.partition());
+    let before = client.deployment(at).await.ok().flatten();
+    sender.send_all(&args.file, file, &whole).await?;
+    sender.bar.finish_and_clear();
+    let warning = if partition == PartitionId::ROOT {
+        application::after_root_import(client, at, before.map(|active| active.hash)).await
+    } else {
+        let switch = application::after_named_import(client, at, &partition, sender.patience);
+        progress::showing("deploying the cluster's application", switch).await
+    };
+    if let Some(warning) = &warning {
+        print::complain(format_args!("warning: {warning}"));
+    }
+    let summary = Summary::new(&args.file, &whole);
+    match output {
+        Output::Json => print::json(&Outcome { summary, warning }),
+        Output::Text => summary.show("imported", output),
+    }
+}
+
+#[derive(Serialize)]
+struct Outcome<'a> {
+    #[serde(flatten)]
+    summary: Summary<'a>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
+fn bad(path: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::here(format!("cannot import {}: {why}", path.display()))
+}
+
+/// Opens a file for repeated reading. Standard input and pipes are copied to a temporary file.
+pub(super) fn opened(path: &Path) -> Result<File, Failure> {
+    if path == Path::new("-") {
+        return spooled(path, std::io::stdin().lock());
+    }
+    let mut file = File::open(path).map_err(|e| bad(path, e))?;
+    match file.rewind() {
+        Ok(()) => Ok(file),
+        Err(_) => spooled(path, file),
+    }
+}
+
+fn spooled(path: &Path, mut input: impl Read) -> Result<File, Failure> {
+    let folder = std::env::temp_dir();
+    let kept = tempfile::tempfile_in(&folder).and_then(|mut file| {
+        std::io::copy(&mut input, &mut file)?;
+        file.rewind()?;
+        Ok(file)
+    });
+    let why = |e| {
+        format!(
+            "cannot make a temporary copy in {}: {e}; set TMPDIR to a directory with enough space",
+            folder.display()
+        )
+    };
+    kept.map_err(|e| bad(path, why(e)))
+}
+
+/// Verifies the whole file before sending anything, so that a damaged export is not partly
+/// imported.
+fn look(path: &Path, file: &mut File) -> Result<Whole, Failure> {
+    let bad = |why: String| bad(path, why);
+    let mut check = Check::default();
+    let mut piece = vec![0; 1 << 20];
+    let mut decoded = text::stream(&*file).map_err(|e| bad(e.to_string()))?;
+    loop {
+        match decoded.read(&mut piece).map_err(|e| bad(e.to_string()))? {
+            0 => break,
+            n => check.take(&piece[..n]).map_err(bad)?,
+        }
+    }
+    drop(decoded);
+    file.rewind().map_err(|e| bad(e.to_string()))?;
+    check.finish().map_err(bad)
+}
+
+struct Sender {
+    client: AdminClient,
+    at: Endpoint,
+    import: String,
+    patience: Duration,
+    bar: ProgressBar,
+}
+
+/// Lines that are sent together.
+#[derive(Default)]
+struct Page {
+    lines: Vec<String>,
+    bytes: usize,
+}
+
+impl Sender {
+    async fn send_all(&self, path: &Path, file: File, whole: &Whole) -> Result<(), Failure> {
+        let unread =
+            |e: std::io::Error| Failure::here(format!("cannot read {}: {e}", path.display()));
+        // The same lines that `Check` verified: trimmed, and without blank ones.
+        let mut lines = text::stream(file)
+            .map_err(unread)?
+            .lines()
+            .map(|line| line.map(|line| line.trim_ascii().to_owned()))
+            .filter(|line| !line.as_ref().is_ok_and(String::is_empty));
+        let mut next = || lines.next().transpose().map_err(unread);
+        next()?;
+        let second = next()?.unwrap_or_default();
+        let bundle = if kind(second.as_bytes()) == "bundle" {
+            second.as_str()
+        } else {
+            ""
+        };
+        let begin = Step::Begin(whole.header.clone());
+        let mut done = self.step(&begin, bundle).await?;
+        let (mut page, mut seen) = (Page::default(), 0);
+        let mut first = bundle.is_empty().then(|| second.clone());
+        while let Some(line) = first.take().map_or_else(&mut next, |line| Ok(Some(line)))? {
+            let kind = kind(line.as_bytes());
+            if kind == "root" && !done.all_built {
+                done = self.flush(&mut page, done).await?;
+                done = self.build(done).await?;
+            }
+            if !["row", "receipt", "root"].contains(&kind) {
+                continue;
+            }
+            seen += 1;
+            if seen <= done.written.imported() {
+                continue;
+            }
+            page.bytes += line.len() + 1;
+            page.lines.push(line);
+            if page.bytes >= PAGE_BYTES {
+                done = self.flush(&mut page, done).await?;
+            }
+        }
+        done = self.flush(&mut page, done).await?;
+        self.build(done).await?;
+        self.step(&Step::Finish(whole.end.counts), "").await?;
+        Ok(())
+    }
+
+    /// Sends a batch, and halves it if evaluating it exceeds the budget of one step.
+    async fn flush(&self, page: &mut Page, mut done: Imported) -> Result<Imported, Failure> {
+        let page = std::mem::take(page);
+        let mut waiting = vec![&page.lines[..]];
+        while let Some(lines) = waiting.pop() {
+            if lines.is_empty() {
+                continue;
+            }
+            let at = done.written.imported();
+            let sent = self.step(&Step::Page { at }, &lines.join("\n")).await;
+            match sent {
+                Err(failure) if failure.is(code::BUDGET) && lines.len() > 1 => {
+                    let (left, right) = lines.split_at(lines.len() / 2);
+                    waiting.extend([right, left]);
+                    continue;
+                }
+                other => done = other?,
+            }
+            let written = done.written.imported();
+            self.bar.set_message(format!("importing: {written} lines"));
+            self.bar.tick();
+            if written == at && !done.finished {
+                // Some of their roots are not evaluated yet, so repeat the step.
+                waiting.push(lines);
+            } else if written != at + lines.len() as u64 {
+                return Err(Failure::here(
+                    "another client is importing into this database; retry when it has finished",
+                ));
+            }
+        }
+        Ok(done)
+    }
+
+    /// Runs steps until the derived values of all rows are evaluated.
+    async fn build(&self, mut done: Imported) -> Result<Imported, Failure> {
+        let mut most = BUILD_ROWS;
+        while !done.all_built {
+            match self.step(&Step::Build { most }, "").await {
+                Err(failure) if failure.is(code::BUDGET) && most > 1 => most /= 2,
+                other => done = other?,
+            }
+            let built = done.built;
+            self.bar
+                .set_message(format!("evaluating derived values: {built}"));
+            self.bar.tick();
+        }
+        Ok(done)
+    }
+
+    /// Runs one step, retrying transient errors.
+    async fn step(&self, step: &Step, lines: &str) -> Result<Imported, Failure> {
+        let call = Import {
+            fence: bundle::manual_fence(),
+            import: self.import.clone(),
+            step: step.clone(),
+        };
+        let start = Instant::now();
+        loop {
+            let error = match self.client.import(&self.at, &call, lines).await {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            let again = match &error {
+                AdminError::Unreachable { .. } => true,
+                AdminError::Refused(problem) => problem.retryable,
+                AdminError::Garbled { .. } => false,
+            };
+            // Report a wrong address soon.
+            let patience = match (&error, step) {
+                (AdminError::Unreachable { .. }, Step::Begin(_)) => REACH,
+                _ => self.patience,
+            };
+            if !again || start.elapsed() + PAUSE >= patience {
+                return Err(error.into());
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+}

@@ -1,0 +1,258 @@
+//! `flower restore --export`: writes one partition of an archive as an export. It replays the log
+//! into a temporary file and runs no application code.
+
+use std::{io::Write, ops::Bound, path::Path, sync::Arc};
+
+use anyhow::{Context, Error, Result, anyhow, bail, ensure};
+use flower_api::{
+    ClusterId, GroupId, MemberId,
+    backup::{Restored, Target},
+    jobs::{Kind, Summary},
+};
+use flower_engine::{
+    Direction, Overlay, PatchBuilder, Space, View, deploy,
+    export::{Exporter, Source},
+    jobs,
+    partition::{Partition, catalog::State},
+};
+use flower_server::{
+    backup::{catalog, plan::Plan, store::Folder},
+    env::{Clock, Env, RealClock},
+};
+use flower_store::RealDisk;
+use serde::Serialize;
+
+use super::{RestoreArgs, create_dir, warn};
+use crate::{
+    Failure, Output,
+    export::{
+        self,
+        check::{Check, Whole},
+    },
+    print, progress,
+    serve::Signals,
+};
+
+const PAGE_BYTES: usize = 64 << 10;
+
+/// An export that has been written but not yet given its name.
+struct Written {
+    file: export::Target,
+    whole: Whole,
+    restored: Restored,
+}
+
+#[derive(Serialize)]
+struct Outcome<'a> {
+    #[serde(flatten)]
+    summary: export::Summary<'a>,
+    partition: &'a str,
+    restored: &'a Restored,
+}
+
+pub(super) async fn run(args: &RestoreArgs, file: &Path, output: Output) -> Result<(), Failure> {
+    let failed = |error: Error| Failure::here(format!("nothing was exported: {error:#}"));
+    if file == Path::new("-") {
+        return Err(failed(anyhow!("--export needs a file name")));
+    }
+    // Reports a wrong path before anything is downloaded.
+    drop(export::Target::open(file, false)?);
+    let partition = args.partition.clone().unwrap_or_default();
+    let mut signals = Signals::new().map_err(|error| failed(error.into()))?;
+    let found = tokio::select! {
+        found = search(args, &partition, file) => found,
+        signal = signals.next() => Err(anyhow!("interrupted by {signal}")),
+    };
+    let written = found.map_err(failed)?;
+    written.file.keep().map_err(|error| failed(error.into()))?;
+    warn(&written.restored);
+    let summary = export::Summary::new(file, &written.whole);
+    if output == Output::Json {
+        return print::json(&Outcome {
+            summary,
+            partition: partition.name(),
+            restored: &written.restored,
+        });
+    }
+    let group = written.whole.header.group;
+    let done = format!("exported partition {partition} of group {group} to");
+    summary.show(&done, output)
+}
+
+/// Restores one group after another until the partition's holder is known.
+async fn search(args: &RestoreArgs, partition: &Partition, file: &Path) -> Result<Written> {
+    let (root, source) = (
+        args.store.open()?.patient(),
+        args.source.clone().map(ClusterId),
+    );
+    let source = catalog::find_source(&root, source.as_ref(), &ClusterId(String::new())).await?;
+    let groups = match args.group {
+        Some(group) => vec![GroupId(group)],
+        None if partition.is_root() => vec![GroupId(0)],
+        None => catalog::groups(&root, &source).await?,
+    };
+    if groups.len() > 1 && args.revision.is_some() {
+        bail!("each group has its own revisions; name the --group, or use --time");
+    }
+    let several = groups.len() > 1;
+    let (mut newest, mut written, mut unread) = (None, None, None);
+    for group in groups {
+        let scratch = match Scratch::restore(args, &root, &source, group, file).await {
+            Ok(scratch) => scratch,
+            Err(error) if !several => return Err(error),
+            Err(error) => {
+                unread.get_or_insert(error.context(format!("cannot restore group {group}")));
+                continue;
+            }
+        };
+        if partition.is_root() {
+            return scratch.export(args, group, file).await;
+        }
+        let Some(tenancy) = partition.tenancy(&*scratch.view)? else {
+            continue;
+        };
+        // At one time, at most one group has a copy that it may still write to.
+        let writable = tenancy.state.serves() || matches!(tenancy.state, State::Frozen(_));
+        let complete = writable || matches!(tenancy.state, State::Committed(..));
+        let deleted = tenancy.state == State::Deleted;
+        let rank = Some((tenancy.epoch, deleted, tenancy.state.serves(), complete));
+        let certain = writable && matches!(args.target(), Target::TimeMs(_));
+        if certain || rank > newest {
+            newest = rank;
+            drop(written.take());
+            if complete {
+                written = Some(scratch.export(args, group, file).await?);
+            }
+        }
+        if certain {
+            unread = None;
+            break;
+        }
+    }
+    if let Some(error) = unread {
+        return Err(error.context(format!(
+            "cannot tell which group held partition '{partition}' (name it with --group)"
+        )));
+    }
+    written.with_context(|| {
+        format!(
+            "partition '{partition}' did not exist at the target, or was between groups; check \
+             its name, or choose another time"
+        )
+    })
+}
+
+/// A group's state in a temporary directory.
+struct Scratch {
+    view: Arc<dyn View>,
+    restored: Restored,
+    _open: flower_store::OpenDir,
+    _dir: tempfile::TempDir,
+}
+
+impl Scratch {
+    async fn restore(
+        args: &RestoreArgs,
+        root: &Folder,
+        source: &ClusterId,
+        group: GroupId,
+        file: &Path,
+    ) -> Result<Self> {
+        let clock = RealClock::new();
+        let plan = Plan::new(root, source.clone(), group, args.target(), &clock);
+        let mut plan = progress::showing("Reading the archive", plan).await?;
+        let beside = file.parent().filter(|dir| !dir.as_os_str().is_empty());
+        let parent = args.data.as_deref().or(beside).unwrap_or(Path::new("."));
+        let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+        let mut builder = tempfile::Builder::new();
+        let dir = builder.prefix(".flower-restore-").permissions(private);
+        let dir = dir.tempdir_in(parent).with_context(|| {
+            format!(
+                "cannot create a temporary directory in {}",
+                parent.display()
+            )
+        })?;
+        let env = Env::real(Arc::new(RealDisk::open(dir.path())?))?;
+        let mut open = create_dir(&env, group, MemberId(1))?;
+        let bar = progress::bytes("Restoring", plan.total_bytes());
+        let advance = |bytes| bar.inc(bytes);
+        let ((state, ()), restored) = plan.download(&env, || async {}, &advance).await?;
+        state.install(&mut open.state)?;
+        Ok(Self {
+            view: open.state.view(),
+            restored,
+            _open: open,
+            _dir: dir,
+        })
+    }
+
+    async fn export(&self, args: &RestoreArgs, group: GroupId, file: &Path) -> Result<Written> {
+        let partition = args.partition.clone().unwrap_or_default();
+        let view = without_timers(partition.view(self.view.clone()), &args.without_timer)?;
+        let mut restored = self.restored.clone();
+        restored
+            .warnings
+            .extend(overdue_timers(&*view, &args.without_timer)?);
+        let source = Source {
+            cluster: Some(self.restored.source.clone()),
+            group,
+            program: env!("CARGO_PKG_VERSION").to_owned(),
+            revision: self.restored.revision,
+            cells: false,
+        };
+        let mut exporter = Exporter::new(view, source);
+        let unwritable = |_| anyhow!("cannot write {}", file.display());
+        let mut file = export::Target::open(file, false).map_err(unwritable)?;
+        let mut check = Check::default();
+        while let Some(page) = exporter.page(PAGE_BYTES)? {
+            check.take(&page).map_err(Error::msg)?;
+            file.file.write_all(&page)?;
+            // Lets a signal interrupt the export.
+            tokio::task::yield_now().await;
+        }
+        Ok(Written {
+            file,
+            whole: check.finish().map_err(Error::msg)?,
+            restored,
+        })
+    }
+}
+
+/// A warning for each timer, other than the `omitted` ones, that would run right after an import.
+fn overdue_timers(view: &dyn View, omitted: &[String]) -> Result<Vec<String>> {
+    let Some(deployment) = deploy::current(view)? else {
+        return Ok(Vec::new());
+    };
+    let mut timers = jobs::summaries(view, &deployment, RealClock::new().wall_ms())?;
+    timers.retain(|one| {
+        one.declaration.kind == Kind::Timer && one.overdue_ms > 0 && !omitted.contains(&one.name)
+    });
+    let warning = |Summary { name, pending, .. }| {
+        format!(
+            "timer '{name}' is overdue ({pending} pending) and runs as soon as the export is \
+             imported; to leave its jobs out, add --without-timer {name}"
+        )
+    };
+    Ok(timers.into_iter().map(warning).collect())
+}
+
+/// Hides the pending and failed jobs of the timers with these names.
+fn without_timers(view: Arc<dyn View>, names: &[String]) -> Result<Arc<dyn View>> {
+    let (deployment, mut hidden) = (deploy::current(&*view)?, PatchBuilder::new());
+    for name in names {
+        let declared = deployment
+            .as_ref()
+            .and_then(|app| app.manifest.jobs.get(name));
+        ensure!(
+            declared.is_some_and(|job| job.kind == Kind::Timer),
+            "the application has no timer '{name}'"
+        );
+        let [from, to] = [0, 1].map(|end| [b"_\0__timer_", name.as_bytes(), &[end]].concat());
+        let (from, to) = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
+        view.scan(Space::Data, from, to, Direction::Forward, &mut |key, _| {
+            hidden.delete(Space::Data, key.to_vec());
+            true
+        })?;
+    }
+    Ok(Arc::new(Overlay::new(view, vec![Arc::new(hidden.seal())])))
+}

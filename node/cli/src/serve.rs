@@ -1,0 +1,288 @@
+//! `flower serve`: turns settings into a running node, and stops it on a signal. It reads the
+//! environment, installs the panic hook and owns the runtime. [`flower_server::server::lifecycle`] opens
+//! the node itself.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
+
+mod open_files;
+mod parts;
+mod signals;
+
+use std::{process::ExitCode, sync::Arc, time::Duration};
+
+use flower_api::{limits::MIB, sizing::MemoryPlan};
+use flower_server::{
+    capacity::limits::{self, Policy},
+    config::{BadSettings, Config, Given, WriteOptions, unknown_variables},
+    env::Fatal,
+    error,
+    host::{
+        Host,
+        cgroup::{Cgroup, LimitSource, cpu_limit, memory_limit},
+        footprint::Meter,
+    },
+    http::auth::Tokens,
+    info,
+    server::{logging, run::Running},
+    users::ProviderOptions,
+    warn,
+};
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use crate::exit;
+
+pub(crate) use parts::parts;
+pub(crate) use signals::Signals;
+
+/// The startup state that is computed before the data directory is opened.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The settings.
+    pub config: Config,
+    /// The memory plan.
+    pub plan: MemoryPlan,
+    /// Where the limit comes from.
+    pub limit_source: LimitSource,
+    /// Measures the process.
+    pub meter: Meter,
+    /// The tokens.
+    pub tokens: Arc<Tokens>,
+}
+
+impl Prepared {
+    /// Raises the open-file limit, plans the memory and reads the tokens.
+    ///
+    /// # Errors
+    /// A human-readable message if the settings do not fit the limit or a file is unreadable.
+    pub fn new(mut config: Config, host: Host) -> Result<Self, String> {
+        open_files::raise_and_fit(&mut config);
+        let cgroup = Cgroup::find(&host);
+        let (limit, limit_source) = match config.memory_limit_bytes {
+            Some(bytes) => (bytes, LimitSource::Setting),
+            None => memory_limit(&host, cgroup.as_ref())
+                .ok_or("cannot determine this host's memory size; set FLOWER_MEMORY_LIMIT_BYTES")?,
+        };
+        config.workers = Policy::of(&config)
+            .workload(limit, cpu_limit(&host))
+            .workers;
+        let plan = config
+            .profile
+            .split(limit, config.cache, config.workload())
+            .map_err(|e| format!("{e} (limit taken from {limit_source})"))?;
+        let tokens = match &config.auth_dir {
+            Some(dir) => Tokens::open(host.clone(), dir).map_err(|e| e.to_string())?,
+            None => Tokens::off(),
+        };
+        let meter = Meter::new(host, cgroup);
+        Ok(Self {
+            config,
+            plan,
+            limit_source,
+            meter,
+            tokens: Arc::new(tokens),
+        })
+    }
+
+    /// Logs the memory plan.
+    fn announce(&self) {
+        let mib = |bytes: u64| bytes / MIB;
+        let plan = &self.plan;
+        info!(
+            version = env!("CARGO_PKG_VERSION"),
+            name = self.config.name,
+            source = %self.limit_source,
+            limit_mib = mib(plan.limit_bytes),
+            program_mib = mib(plan.fixed_bytes),
+            javascript_mib = mib(plan.heaps_bytes),
+            log_mib = mib(plan.log_bytes + plan.log_page_cache_bytes),
+            page_cache_mib = mib(plan.page_cache_bytes),
+            value_cache_mib = mib(plan.value_cache_bytes),
+            recent_mib = mib(plan.recent_bytes),
+            query_cache_mib = mib(plan.query_cache_bytes),
+            headroom_mib = mib(plan.headroom_bytes),
+            "memory budget"
+        );
+    }
+}
+
+/// The process's environment variables.
+pub(crate) fn environment() -> Vec<(String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
+}
+
+/// The settings of this process.
+fn read_settings(matches: &clap::ArgMatches, host: &Host) -> Result<Config, BadSettings> {
+    let environment = environment();
+    let name = host.read("/proc/sys/kernel/hostname").unwrap_or_default();
+    let name = if name.trim().is_empty() {
+        "flower"
+    } else {
+        name.trim()
+    };
+    let config = Config::from_given(&Given::collect(matches, &environment), name);
+    let mut wrong = unknown_variables(&environment);
+    match config {
+        Ok(config) if wrong.is_empty() => Ok(config),
+        Ok(_) => Err(BadSettings(wrong)),
+        Err(BadSettings(more)) => {
+            wrong.extend(more);
+            Err(BadSettings(wrong))
+        }
+    }
+}
+
+/// Aborts on a panic, because the process must not continue in an inconsistent state. Opening the
+/// data files is exempt: a damaged file makes the storage library panic, and the node becomes
+/// Broken.
+pub(crate) fn abort_on_panic() {
+    let told = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |info| {
+        told(info);
+        if !flower_store::data_dir::is_opening() {
+            std::process::abort();
+        }
+    }));
+}
+
+/// A runtime with a thread for each CPU.
+pub(crate) fn runtime() -> Result<Runtime, String> {
+    start_runtime(&mut Builder::new_multi_thread())
+}
+
+fn start_runtime(builder: &mut Builder) -> Result<Runtime, String> {
+    let runtime = builder.enable_all().build();
+    runtime.map_err(|e| format!("cannot start the async runtime: {e}"))
+}
+
+/// The runtimes for Raft and for requests, with a thread for each CPU between them. With one CPU,
+/// Raft has none of its own.
+///
+/// Raft's tasks form a serial chain, so a second thread would only add wake-ups.
+fn runtimes() -> Result<(Option<Runtime>, Runtime), String> {
+    let cpus = std::thread::available_parallelism().map_or(1, usize::from);
+    if cpus == 1 {
+        return Ok((None, runtime()?));
+    }
+    let (mut raft, mut requests) = (Builder::new_multi_thread(), Builder::new_multi_thread());
+    raft.worker_threads(1).thread_name("flower-raft");
+    if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
+        requests.worker_threads(cpus - 1);
+    }
+    Ok((
+        Some(start_runtime(&mut raft)?),
+        start_runtime(&mut requests)?,
+    ))
+}
+
+/// How long a node waits for another process to release its data directory.
+const LOCK_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Runs a node until a signal or a fatal error.
+pub fn run(matches: &clap::ArgMatches) -> ExitCode {
+    let host = Host::default();
+    let prepared = read_settings(matches, &host).map_err(|e| e.to_string());
+    let prepared = prepared.and_then(|config| {
+        logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
+        let prepared = Prepared::new(config, host)?;
+        prepared.announce();
+        abort_on_panic();
+        let (consensus, requests) = runtimes()?;
+        Ok((prepared, consensus, requests))
+    });
+    let (prepared, consensus, runtime) = match prepared {
+        Ok(ready) => ready,
+        Err(why) => {
+            eprintln!("flower: {why}");
+            return ExitCode::from(exit::FAILED);
+        }
+    };
+    let consensus = consensus.as_ref().map(|runtime| runtime.handle().clone());
+    let given = Given::collect(matches, &environment());
+    match runtime.block_on(until_stopped(prepared, &given, consensus)) {
+        Ok(Stop::Restart) => {
+            eprintln!(
+                "flower: cannot restart: {}; start the node again",
+                restart()
+            );
+            ExitCode::from(exit::FATAL)
+        }
+        Ok(Stop::Exit) => {
+            info!("stopped");
+            ExitCode::SUCCESS
+        }
+        Err(fatal) => {
+            error!(reason = %fatal, "exiting after a fatal error");
+            eprintln!("flower: {fatal}");
+            ExitCode::from(exit::FATAL)
+        }
+    }
+}
+
+/// The step after a clean shutdown.
+enum Stop {
+    Exit,
+    Restart,
+}
+
+/// Replaces this process with a new run of the same command, which needs no supervisor and
+/// incurs no restart back-off. Returns only on failure.
+fn restart() -> std::io::Error {
+    use std::os::unix::process::CommandExt;
+    match std::env::current_exe() {
+        Ok(program) => std::process::Command::new(program)
+            .args(std::env::args_os().skip(1))
+            .exec(),
+        Err(error) => error,
+    }
+}
+
+async fn until_stopped(
+    prepared: Prepared,
+    given: &Given,
+    consensus: Option<Handle>,
+) -> Result<Stop, Fatal> {
+    let policy = Policy::of(&prepared.config);
+    prepared.tokens.set_provider(ProviderOptions::of(given));
+    let mut signals = Signals::new()?;
+    let mut parts = tokio::select! {
+        parts = parts(prepared, LOCK_PATIENCE) => parts?,
+        name = signals.next() => {
+            info!(signal = name, "stopped while waiting for the data directory lock");
+            return Ok(Stop::Exit);
+        }
+    };
+    parts.env.tasks.set_consensus_runtime(consensus);
+    let tasks = parts.env.tasks.clone();
+    let running = tokio::select! {
+        running = Running::start_with(parts, WriteOptions::of(given)) => running?,
+        fatal = tasks.fatal() => return Err(fatal),
+        // Nothing has been served yet, and the files are crash-safe.
+        name = signals.next() => {
+            info!(signal = name, "stopped while opening the data directory");
+            return Ok(Stop::Exit);
+        }
+    };
+    let outgrown = async {
+        match running.service() {
+            Some(service) => limits::follow(service, &Host::default(), policy).await,
+            None => std::future::pending().await,
+        }
+    };
+    let next = tokio::select! {
+        name = signals.next() => {
+            info!(signal = name, "stopping");
+            Stop::Exit
+        }
+        () = outgrown => Stop::Restart,
+        fatal = tasks.fatal() => return Err(fatal),
+    };
+    tokio::select! {
+        stopped = running.stop() => stopped.map(|()| next),
+        fatal = tasks.fatal() => Err(fatal),
+        name = signals.next() => {
+            warn!(signal = name, "received a second stop signal; exiting immediately");
+            Ok(Stop::Exit)
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! Builds a node's [`Parts`] from its settings.
+
+use std::{
+    fs::DirBuilder,
+    io,
+    net::SocketAddr,
+    os::unix::fs::DirBuilderExt,
+    path::Path,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use flower_server::{
+    consensus::ConsensusSettings,
+    env::{Env, Fatal},
+    group::service::ServeSettings,
+    http::auth::Tokens,
+    info,
+    metrics::Metrics,
+    net::tls::Tls,
+    server::{lifecycle::NodeSettings, run::Parts},
+    warn,
+};
+use flower_store::{DirSettings, RealDisk};
+
+use super::Prepared;
+
+/// Polling interval for the token files.
+const TOKENS_EVERY: Duration = Duration::from_secs(1);
+
+/// Retry interval for a directory that another process has locked.
+const LOCK_EVERY: Duration = Duration::from_millis(200);
+
+/// Opens the directory, waiting up to `patience` for its lock, because the containers of a
+/// restarting pod can overlap.
+async fn open_disk(data: &Path, patience: Duration) -> io::Result<RealDisk> {
+    // Keeps other users out of a new directory. `RealDisk::open` reports any failure.
+    let _ = DirBuilder::new().recursive(true).mode(0o770).create(data);
+    let start = Instant::now();
+    let mut told = false;
+    loop {
+        match RealDisk::open(data) {
+            Err(held) if held.kind() == io::ErrorKind::WouldBlock => {
+                if start.elapsed() >= patience {
+                    return Err(held);
+                }
+                if !told {
+                    let (seconds, data) = (patience.as_secs(), data.display());
+                    warn!(%data, seconds, "the data directory is locked by another process; waiting for it to exit");
+                    told = true;
+                }
+                tokio::time::sleep(LOCK_EVERY).await;
+            }
+            opened => return opened,
+        }
+    }
+}
+
+/// Opens the directory, waiting up to `patience` for its lock, assembles the parts and starts
+/// reloading the tokens.
+///
+/// # Errors
+/// When the directory cannot be used, or the system gives no randomness.
+pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Parts, Fatal> {
+    let Prepared {
+        config,
+        plan,
+        meter,
+        tokens,
+        ..
+    } = prepared;
+    let disk = open_disk(&config.data, patience).await.map_err(|e| {
+        Fatal::new(format!(
+            "cannot use data directory {}: {e} [setting: FLOWER_DATA]",
+            config.data.display()
+        ))
+    })?;
+    let mut env = Env::real(Arc::new(disk)).map_err(|e| {
+        Fatal::new(format!(
+            "cannot read the system's random number generator: {e}"
+        ))
+    })?;
+    if let Some(dir) = &config.tls_dir
+        && !config.dev
+    {
+        env.net = Arc::new(Tls::start(&env, dir.clone(), &config.advertise)?);
+    }
+    if config.users.jwt.is_some() && tokens.are_off() {
+        warn!(
+            "requests without a user token have full access; set FLOWER_AUTH_DIR before exposing this node"
+        );
+    }
+    follow_tokens(&env, tokens.clone());
+    let at = |port| SocketAddr::new(config.listen, port);
+    let host = config
+        .advertise
+        .rsplit_once(':')
+        .map_or(&*config.advertise, |(host, _)| host);
+    let node = NodeSettings {
+        name: config.name.clone(),
+        client_address: format!("{host}:{}", config.ports.client),
+        directory: DirSettings {
+            log_cache_bytes: plan.log_page_cache_bytes,
+            // Half of what the plan gives to the log; the rest is for messages to peers.
+            log_tail_bytes: plan.log_bytes / 2,
+            page_cache_bytes: plan.page_cache_bytes,
+            value_cache_bytes: plan.value_cache_bytes,
+            group: config.group,
+        },
+        consensus: ConsensusSettings {
+            advertise: Some(config.advertise.clone()),
+            snapshot_after_log_bytes: config.snapshot_after_log_bytes,
+            snapshot_bandwidth_bytes: config.snapshot_bandwidth_bytes,
+            recent_bytes: plan.recent_bytes,
+            ..ConsensusSettings::new(at(config.ports.peer), tokens.clone())
+        },
+    };
+    Ok(Parts {
+        env,
+        node,
+        serve: ServeSettings {
+            query_cache_bytes: plan.query_cache_bytes,
+            ..ServeSettings::from(&config)
+        },
+        client: at(config.ports.client),
+        admin: at(config.ports.admin),
+        tokens,
+        metrics: Arc::new(Metrics::new()),
+        meter,
+        plan: Some(plan),
+    })
+}
+
+/// Reloads the tokens when their files change.
+fn follow_tokens(env: &Env, tokens: Arc<Tokens>) {
+    let task_env = env.clone();
+    env.tasks.spawn("tokens", async move {
+        let mut told = None;
+        loop {
+            tokio::select! {
+                () = task_env.tasks.stopping() => return Ok(()),
+                () = task_env.tick(TOKENS_EVERY) => {}
+            }
+            match tokens.reload() {
+                Ok(true) => {
+                    info!("tokens reloaded");
+                    told = None;
+                }
+                Ok(false) => told = None,
+                // Log once, since the error persists until the files are fixed.
+                Err(why) if told.as_ref() != Some(&why) => {
+                    warn!(%why, "cannot reload tokens; keeping the current ones");
+                    told = Some(why);
+                }
+                Err(_) => {}
+            }
+        }
+    });
+}

@@ -1,0 +1,80 @@
+//! `flower data`: shows a page of a table.
+
+use clap::Args;
+use flower_api::{
+    manifest::{FieldType, Table},
+    wire::ReadClass,
+};
+use serde_json::{Map, Value};
+
+use super::{Remote, cell, remote::PageRequest};
+use crate::{Failure, Output, PartitionTarget, print, progress::showing};
+
+/// Longer values are shortened in the text output.
+const CELL_CHARS: usize = 60;
+
+#[derive(Debug, Args)]
+pub(crate) struct DataArgs {
+    /// The table.
+    table: String,
+    /// Show at most this many rows, up to 1000.
+    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    limit: u64,
+    /// Show the newest rows first.
+    #[arg(long)]
+    desc: bool,
+    /// Continue after the page that printed this cursor.
+    #[arg(long, allow_hyphen_values = true)]
+    cursor: Option<String>,
+    /// Read class: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'.
+    #[arg(long, value_name = "CLASS", default_value = "fresh")]
+    read: ReadClass,
+    #[command(flatten)]
+    at: PartitionTarget,
+}
+
+pub(crate) async fn data(args: DataArgs, output: Output) -> Result<(), Failure> {
+    let remote = Remote::new(&args.at)?;
+    let table = remote.table(&args.table).await?;
+    let mut request = PageRequest {
+        table: &args.table,
+        cursor: args.cursor,
+        size: args.limit,
+        desc: args.desc,
+    };
+    let page = showing("reading rows", remote.page(&mut request, args.read)).await?;
+    if output == Output::Json {
+        return print::json(&page);
+    }
+    if page.rows.is_empty() {
+        print::line("No rows.");
+        return Ok(());
+    }
+    let fields = table.fields.iter().map(|(name, _)| name.as_str());
+    let head: Vec<&str> = ["id"].into_iter().chain(fields).collect();
+    let rows = page.rows.iter().map(|row| cells(&table, row)).collect();
+    print::line(print::table(&head, rows, head.len()));
+    if let Some(cursor) = page.cursor {
+        let order = if args.desc { "--desc " } else { "" };
+        print::line(format!("Continue with {order}--cursor {cursor}"));
+    }
+    Ok(())
+}
+
+fn cells(table: &Table, row: &Map<String, Value>) -> Vec<String> {
+    let id = row.get("id").and_then(Value::as_str).unwrap_or_default();
+    let values = table.fields.iter().map(|(name, ty)| match row.get(name) {
+        None => "-".to_owned(),
+        Some(value) => print::brief(&text(ty, value), CELL_CHARS),
+    });
+    [id.to_owned()].into_iter().chain(values).collect()
+}
+
+fn text(ty: &FieldType, value: &Value) -> String {
+    let plain = match ty.required() {
+        FieldType::Json => None,
+        FieldType::Time => cell::iso_time(value),
+        _ => value.as_str().map(str::to_owned),
+    };
+    plain.unwrap_or_else(|| value.to_string())
+}

@@ -1,0 +1,207 @@
+//! `flower import --table`: validates a whole file, then inserts its rows.
+
+use std::{collections::HashMap, fs::File, hash::BuildHasher, path::Path, time::Duration};
+
+use clap::Args;
+use flower_api::{limits, manifest::Table};
+use serde_json::{Value, json};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::{
+    Remote, counted,
+    read::{Invalid, Options, Row, Source},
+    upload::{Report, Upload},
+};
+use crate::{Failure, Output, PartitionTarget, import::opened, print, progress};
+
+/// Further invalid rows are only counted.
+const ERRORS_SHOWN: usize = 10;
+/// Bounds the memory for finding duplicates within the file. The node finds any others.
+const UNIQUE_VALUES: usize = 500_000;
+
+#[derive(Debug, Args)]
+#[group(requires = "table", multiple = true)]
+#[command(next_help_heading = "Table import")]
+pub(crate) struct WriteArgs {
+    /// Validate the file and write nothing.
+    #[arg(long)]
+    dry_run: bool,
+    /// Insert the rows even if they were imported before, instead of resuming.
+    #[arg(long)]
+    again: bool,
+    /// The node's FLOWER_LIMIT_RECORD, if it is not the default of 256Ki.
+    #[arg(long, value_name = "BYTES", value_parser = bytes)]
+    max_row_size: Option<u64>,
+}
+
+fn bytes(text: &str) -> Result<u64, &'static str> {
+    limits::parse_bytes(text).ok_or("expected an integer with an optional Ki or Mi suffix")
+}
+
+pub(crate) struct Import<'a> {
+    pub table: &'a str,
+    pub file: &'a Path,
+    pub read: &'a Options,
+    pub write: &'a WriteArgs,
+    pub timeout: Duration,
+}
+
+impl Import<'_> {
+    pub async fn run(&self, at: &PartitionTarget, output: Output) -> Result<(), Failure> {
+        let file = opened(self.file)?;
+        let remote = Remote::new(at)?.with_timeout(self.timeout);
+        let table = remote.table(self.table).await?;
+        let (source, rows) = self.validate(&file, &table)?;
+        if output == Output::Text {
+            source.notes().iter().for_each(print::complain);
+        }
+        let mut report = Report::default();
+        if !self.write.dry_run {
+            let bar = progress::rows("importing", rows);
+            let rows = source.rows().map_err(|e| self.rejected(&e.to_string()))?;
+            let mut upload = Upload::new(&remote, self.table, rows, self.write.again, bar);
+            if self.file != Path::new("-") && self.read.from_line.is_none() {
+                upload.guard_file(&self.file.canonicalize().unwrap_or(self.file.into()));
+            }
+            report = upload.run(interrupt()).await?;
+        }
+        match output {
+            Output::Text => print::line(self.summary(rows, report)),
+            Output::Json => print::json(&json!({
+                "table": self.table,
+                "file": self.file.to_string_lossy(),
+                "rows": rows,
+                "inserted": report.inserted,
+                "alreadyImported": report.already_imported,
+                "notes": source.notes(),
+            }))?,
+        }
+        Ok(())
+    }
+
+    /// Checks every row, and returns the number of rows.
+    fn validate<'a>(
+        &'a self,
+        file: &'a File,
+        table: &'a Table,
+    ) -> Result<(Source<'a>, u64), Failure> {
+        let bar = progress::bytes("reading", file.metadata().map_or(0, |meta| meta.len()));
+        let fatal = |error: Invalid| self.rejected(&error.to_string());
+        let source = Source::open(file, self.file, table, self.read, &bar).map_err(fatal)?;
+        bar.set_message("validating");
+        let mut unique = UniqueValues::default();
+        let (mut rows, mut invalid, mut errors) = (0, 0, Vec::new());
+        let mut reader = source.rows().map_err(fatal)?;
+        for row in &mut reader {
+            rows += 1;
+            let checked = row.and_then(|row| {
+                self.check_size(&row)?;
+                unique.add(table, &row)
+            });
+            if let Err(error) = checked {
+                invalid += 1;
+                if errors.len() < ERRORS_SHOWN {
+                    errors.push(error.to_string());
+                }
+            }
+        }
+        let broken = reader.is_broken();
+        drop(reader);
+        bar.finish_and_clear();
+        if invalid == 0 {
+            return Ok((source, rows));
+        }
+        if invalid > errors.len() {
+            errors.push(format!("and {} more", invalid - errors.len()));
+        }
+        if !broken {
+            errors.push("Correct the file, or leave a row out with --skip-line LINE.".to_owned());
+        }
+        Err(self.rejected(&errors.join("\n  ")))
+    }
+
+    fn check_size(&self, row: &Row) -> Result<(), Invalid> {
+        let limit = self.write.max_row_size.unwrap_or(limits::RECORD_BYTES);
+        let size = row.value.to_string().len() as u64;
+        if size <= limit {
+            return Ok(());
+        }
+        let why = format!(
+            "the row has {size} bytes and the limit is {limit}; if the node has a higher \
+             FLOWER_LIMIT_RECORD, pass it as --max-row-size"
+        );
+        Err(Invalid::at(row.position, why))
+    }
+
+    fn rejected(&self, why: &str) -> Failure {
+        let file = self.file.display();
+        Failure::here(format!(
+            "cannot import {file}; nothing was written\n  {why}"
+        ))
+    }
+
+    fn summary(&self, rows: u64, report: Report) -> String {
+        let (table, inserted) = (self.table, counted(report.inserted, "row"));
+        match report.already_imported {
+            _ if self.write.dry_run => {
+                format!(
+                    "validated {} for {table}; nothing was written",
+                    counted(rows, "row")
+                )
+            }
+            0 => format!("imported {inserted} into {table}"),
+            earlier => format!(
+                "imported {inserted} into {table}, and skipped {earlier} that an earlier run \
+                 imported; --again inserts all rows a second time"
+            ),
+        }
+    }
+}
+
+/// Completes on SIGINT or SIGTERM.
+async fn interrupt() {
+    let signals = (
+        signal(SignalKind::interrupt()),
+        signal(SignalKind::terminate()),
+    );
+    let (Ok(mut interrupt), Ok(mut terminate)) = signals else {
+        return std::future::pending().await;
+    };
+    tokio::select! {
+        _ = interrupt.recv() => {}
+        _ = terminate.recv() => {}
+    }
+}
+
+/// The line of each unique index entry seen so far, by hash.
+#[derive(Default)]
+struct UniqueValues(HashMap<u64, u64>);
+
+impl UniqueValues {
+    fn add(&mut self, table: &Table, row: &Row) -> Result<(), Invalid> {
+        for (name, index) in table.indexes.iter().filter(|(_, index)| index.unique) {
+            let value = |field: &String| {
+                let default = || table.field(field)?.default_value();
+                row.value
+                    .get(field)
+                    .or_else(default)
+                    .filter(|value| !value.is_null())
+            };
+            // Absent values never conflict, and lists are indexed by item.
+            let values: Option<Vec<&Value>> = index.on.iter().map(value).collect();
+            let Some(values) = values.filter(|values| !values.iter().any(|v| v.is_array())) else {
+                continue;
+            };
+            let hash = self.0.hasher().hash_one((name, json!(values).to_string()));
+            if let Some(first) = self.0.get(&hash) {
+                let fields = index.on.join(" and ");
+                let why = format!("has the same {fields} as line {first}, but {name} is unique");
+                return Err(Invalid::at(row.position, why));
+            }
+            if self.0.len() < UNIQUE_VALUES {
+                self.0.insert(hash, row.position.line);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,171 @@
+//! Decompresses and decodes a file, and counts its lines.
+
+use std::{
+    fs::File,
+    io::{self, BufRead, BufReader, Read, Seek},
+};
+
+use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
+use encoding_rs_io::DecodeReaderBytesBuilder;
+use flower_server::host::text;
+use indicatif::ProgressBar;
+
+use super::Invalid;
+
+/// Files that are mistaken for CSV, by their first bytes.
+const NOT_TEXT: [(&[u8], &str); 4] = [
+    (b"PK\x03\x04", "an Excel workbook or a ZIP archive"),
+    (b"\xd0\xcf\x11\xe0", "an Excel workbook"),
+    (b"\xff\xfe\0\0", "in UTF-32"),
+    (b"\0\0\xfe\xff", "in UTF-32"),
+];
+/// The letters and symbols that the Western and Central European code pages encode alike.
+const SHARED_LETTERS: &[u8] = b"\xc1\xc2\xc4\xc7\xc9\xcb\xcd\xce\xd3\xd4\xd6\xda\xdc\xdf\
+    \xe1\xe2\xe4\xe7\xe9\xeb\xed\xee\xf3\xf4\xf6\xfa\xfc";
+const SHARED_SYMBOLS: &[u8] = b"\x80\x92\x93\x94\x96\xa0\xa7\xa9\xae\xb0\xb5";
+
+/// A file with a known encoding.
+pub(super) struct Input<'a> {
+    file: &'a File,
+    bar: ProgressBar,
+    encoding: &'static Encoding,
+    bom: usize,
+}
+
+impl<'a> Input<'a> {
+    pub fn open(
+        file: &'a File,
+        encoding: Option<&'static Encoding>,
+        bar: &ProgressBar,
+        notes: &mut Vec<String>,
+    ) -> Result<Self, Invalid> {
+        let mut bytes = bytes(file, bar)?;
+        let start = bytes.fill_buf()?;
+        if let Some((_, kind)) = NOT_TEXT.iter().find(|(magic, _)| start.starts_with(magic)) {
+            let why = format!("the file is {kind}; save it as CSV in UTF-8");
+            return Err(Invalid::file(why));
+        }
+        let (detected, bom) = text::detect(start);
+        let encoding = match encoding {
+            _ if bom > 0 => detected,
+            Some(given) => given,
+            None if detected == UTF_8 && is_plainly_western(bytes)? => {
+                notes.push("read the file as windows-1252; --encoding chooses another".to_owned());
+                WINDOWS_1252
+            }
+            None => detected,
+        };
+        Ok(Self {
+            file,
+            bar: bar.clone(),
+            encoding,
+            bom,
+        })
+    }
+
+    /// The text from its start, in UTF-8. Invalid bytes are left for [`Self::checked`] to report.
+    pub fn text(&self) -> io::Result<Text<'a>> {
+        let mut bytes = bytes(self.file, &self.bar)?;
+        bytes.read_exact(&mut vec![0; self.bom])?;
+        let decoder = DecodeReaderBytesBuilder::new()
+            .encoding((self.encoding != UTF_8).then_some(self.encoding))
+            .bom_sniffing(false)
+            .build(bytes);
+        Ok(Text::new(decoder))
+    }
+
+    /// A piece of the text as a string, unless it was not valid in the file's encoding.
+    pub fn checked<'b>(&self, bytes: &'b [u8]) -> Result<&'b str, String> {
+        std::str::from_utf8(bytes)
+            .ok()
+            .filter(|text| self.encoding == UTF_8 || !text.contains(char::REPLACEMENT_CHARACTER))
+            .ok_or_else(|| {
+                format!(
+                    "the text is not valid {}; name the file's encoding with --encoding, such as \
+                     windows-1252, windows-1250, windows-1251 or shift_jis",
+                    self.encoding.name()
+                )
+            })
+    }
+}
+
+fn bytes<'a>(mut file: &'a File, bar: &ProgressBar) -> io::Result<Box<dyn BufRead + 'a>> {
+    file.rewind()?;
+    bar.set_position(0);
+    text::decompressed(bar.wrap_read(file))
+}
+
+/// Whether the bytes are not UTF-8, and read the same in the common Latin code pages: there are
+/// only shared symbols, and shared letters within words that are otherwise ASCII.
+fn is_plainly_western(bytes: impl BufRead) -> io::Result<bool> {
+    let (mut run, mut before, mut found) = (Vec::new(), b' ', false);
+    for byte in bytes.bytes().chain([Ok(b' ')]) {
+        let byte = byte?;
+        if !byte.is_ascii() {
+            run.push(byte);
+            if run.len() > 2 {
+                return Ok(false);
+            }
+            continue;
+        }
+        if !run.is_empty() {
+            let in_word = before.is_ascii_alphabetic() || byte.is_ascii_alphabetic();
+            let shared =
+                |b: &u8| SHARED_SYMBOLS.contains(b) || (in_word && SHARED_LETTERS.contains(b));
+            if std::str::from_utf8(&run).is_ok() || !run.iter().all(shared) {
+                return Ok(false);
+            }
+            run.clear();
+            found = true;
+        }
+        before = byte;
+    }
+    Ok(found)
+}
+
+/// A stream of bytes that knows its line. LF, CRLF and CR each end a line.
+pub(super) struct Text<'a> {
+    reader: BufReader<Box<dyn Read + 'a>>,
+    after_cr: bool,
+    /// The line of the next byte.
+    pub line: u64,
+}
+
+impl<'a> Text<'a> {
+    pub fn new(reader: impl Read + 'a) -> Self {
+        Self {
+            reader: BufReader::with_capacity(64 << 10, Box::new(reader)),
+            after_cr: false,
+            line: 1,
+        }
+    }
+
+    pub fn peek(&mut self) -> io::Result<Option<u8>> {
+        Ok(self.reader.fill_buf()?.first().copied())
+    }
+
+    pub fn next(&mut self) -> io::Result<Option<u8>> {
+        let byte = self.peek()?;
+        if let Some(byte) = byte {
+            self.reader.consume(1);
+            self.line += u64::from(byte == b'\r' || (byte == b'\n' && !self.after_cr));
+            self.after_cr = byte == b'\r';
+        }
+        Ok(byte)
+    }
+
+    /// Skips the bytes that match, and returns the next one without consuming it.
+    pub fn skip(&mut self, matches: impl Fn(u8) -> bool) -> io::Result<Option<u8>> {
+        while self.peek()?.is_some_and(&matches) {
+            self.next()?;
+        }
+        self.peek()
+    }
+
+    /// Up to `limit` bytes.
+    pub fn sample(self, limit: u64) -> io::Result<Vec<u8>> {
+        let mut sample = Vec::new();
+        self.reader.take(limit).read_to_end(&mut sample)?;
+        Ok(sample)
+    }
+}

@@ -1,0 +1,219 @@
+//! Reads and writes tables through the admin API. Every request here is safe to retry.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use flower_api::{
+    admin::{ActiveDeployment, AdminError, Endpoint, path},
+    manifest::Table,
+    partitions::path::scoped,
+    transport::AdminResponse,
+    wire::{Outcome, ReadClass, code, header},
+};
+use http::{Method, StatusCode};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Map, Value, json};
+
+use crate::{
+    Failure, PartitionTarget,
+    admin_client::unreachable,
+    client::{Api, BufferedResponse},
+    progress::showing,
+};
+
+/// The time limit of one attempt; the node's own deadline is shorter.
+const ATTEMPT: Duration = Duration::from_secs(15);
+/// How long the first request is retried, so that a wrong address is reported soon.
+const REACH: Duration = Duration::from_secs(5);
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// One partition of a cluster.
+pub(crate) struct Remote {
+    api: Api,
+    at: Endpoint,
+    partition: String,
+    timeout: Duration,
+}
+
+/// A request for a page of rows.
+#[derive(Serialize)]
+pub(super) struct PageRequest<'a> {
+    pub table: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<String>,
+    pub size: u64,
+    pub desc: bool,
+}
+
+#[derive(Deserialize, Serialize)]
+pub(super) struct Page {
+    pub rows: Vec<Map<String, Value>>,
+    pub cursor: Option<String>,
+}
+
+/// The stored outcome of a write.
+#[derive(Deserialize)]
+pub(super) struct Receipt {
+    pub revision: u64,
+    /// The ids of the written rows; absent if the write was rejected.
+    pub result: Option<Vec<String>>,
+}
+
+/// The code of the error, if the node sent one.
+pub(super) fn error_code(error: &AdminError) -> &str {
+    match error {
+        AdminError::Refused(problem) => &problem.code,
+        _ => "",
+    }
+}
+
+impl Remote {
+    pub fn new(target: &PartitionTarget) -> Result<Self, Failure> {
+        let (client, at) = target.client()?;
+        Ok(Self {
+            api: client.api(&at)?,
+            at,
+            partition: target.partition(),
+            timeout: Duration::from_secs(60),
+        })
+    }
+
+    /// Sets how long each request is retried.
+    pub(super) fn with_timeout(self, timeout: Duration) -> Self {
+        Self { timeout, ..self }
+    }
+
+    pub fn partition(&self) -> &str {
+        &self.partition
+    }
+
+    pub async fn deployment(&self) -> Result<ActiveDeployment, Failure> {
+        let path = scoped(&self.partition, path::DEPLOYMENT);
+        let request = self.send(&path, &[], None, REACH);
+        let answer = showing("querying the node", request).await?;
+        self.decode::<Option<_>>(&answer)?.ok_or_else(|| {
+            Failure::refused("no application is deployed; deploy one with `flower deploy`")
+        })
+    }
+
+    /// The declaration of one of the application's tables.
+    pub(super) async fn table(&self, name: &str) -> Result<Table, Failure> {
+        let mut tables = self.deployment().await?.manifest.tables;
+        tables.retain(|name, _| !name.starts_with("__"));
+        tables.remove(name).ok_or_else(|| {
+            let names: Vec<String> = tables.into_keys().collect();
+            Failure::refused(match names.is_empty() {
+                true => "the application declares no tables".to_owned(),
+                false => format!("unknown table '{name}'; use one of {}", names.join(", ")),
+            })
+        })
+    }
+
+    /// Reads a page, and lowers `request.size` until it fits the node's limits.
+    pub(super) async fn page(
+        &self,
+        request: &mut PageRequest<'_>,
+        read: ReadClass,
+    ) -> Result<Page, AdminError> {
+        let path = self.call_path("q/__tables.page");
+        let headers = [(header::READ, read.to_string())];
+        loop {
+            let body = Some(json!(request).to_string().into());
+            match self.send(&path, &headers, body, self.timeout).await {
+                Err(error)
+                    if request.size > 1
+                        && [code::TOO_LARGE, code::BUDGET].contains(&error_code(&error)) =>
+                {
+                    request.size /= 2;
+                }
+                answer => return self.decode(&answer?),
+            }
+        }
+    }
+
+    /// Inserts rows, given as JSON text, in one mutation. Returns its revision.
+    pub(super) async fn insert(
+        &self,
+        table: &str,
+        rows: impl Iterator<Item = &str>,
+        key: &str,
+    ) -> Result<u64, AdminError> {
+        let writes: Vec<String> = rows
+            .map(|row| format!(r#"{{"op":"insert","row":{row}}}"#))
+            .collect();
+        let (table, writes) = (json!(table), writes.join(","));
+        let body = Some(format!(r#"{{"table":{table},"writes":[{writes}]}}"#).into());
+        let path = self.call_path("m/__tables.write");
+        let headers = [(header::IDEMPOTENCY_KEY, key.to_owned())];
+        let answer = self.send(&path, &headers, body, self.timeout).await?;
+        let revision = answer.header(header::REVISION).and_then(|r| r.parse().ok());
+        revision.ok_or_else(|| self.garbled("the revision header is missing"))
+    }
+
+    /// Looks up a receipt, waiting for a write that is still running.
+    pub(super) async fn receipt(&self, key: &str) -> Result<Option<Receipt>, AdminError> {
+        let path = self.call_path(&format!("receipts/{key}"));
+        loop {
+            match self.send(&path, &[], None, self.timeout).await {
+                Err(error) if error_code(&error) == code::UNKNOWN_RECEIPT => return Ok(None),
+                Ok(answer) if answer.status == StatusCode::ACCEPTED => {
+                    tokio::time::sleep(PAUSE).await;
+                }
+                answer => return self.decode(&answer?).map(Some),
+            }
+        }
+    }
+
+    fn call_path(&self, route: &str) -> String {
+        format!("/v1/admin/call/v1/p/{}/{route}", self.partition)
+    }
+
+    async fn send(
+        &self,
+        path: &str,
+        headers: &[(&'static str, String)],
+        body: Option<Bytes>,
+        timeout: Duration,
+    ) -> Result<BufferedResponse, AdminError> {
+        let method = body.as_ref().map_or(Method::GET, |_| Method::POST);
+        let body = body.unwrap_or_default();
+        let start = Instant::now();
+        loop {
+            let attempt = self
+                .api
+                .send(method.clone(), path, headers, body.clone(), ATTEMPT);
+            let error = match attempt.await {
+                Ok(answer) if answer.status.is_success() => return Ok(answer),
+                Ok(answer) => AdminResponse {
+                    status: answer.status.as_u16(),
+                    body: answer.body.into(),
+                }
+                .refusal(&self.at),
+                Err(why) => unreachable(&self.at, why),
+            };
+            let transient = match &error {
+                AdminError::Unreachable { .. } => true,
+                AdminError::Refused(problem) => {
+                    problem.code != code::BUDGET
+                        && (problem.retryable || problem.outcome == Outcome::Unknown)
+                }
+                AdminError::Garbled { .. } => false,
+            };
+            if !transient || start.elapsed() + PAUSE >= timeout {
+                return Err(error);
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    fn decode<T: DeserializeOwned>(&self, answer: &BufferedResponse) -> Result<T, AdminError> {
+        serde_json::from_slice(&answer.body).map_err(|e| self.garbled(e))
+    }
+
+    fn garbled(&self, why: impl ToString) -> AdminError {
+        AdminError::Garbled {
+            endpoint: self.at.0.clone(),
+            why: why.to_string(),
+        }
+    }
+}

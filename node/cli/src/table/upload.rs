@@ -1,0 +1,334 @@
+//! Inserts rows in batches, and resumes from the receipts of an earlier run.
+//!
+//! The idempotency keys form a chain: the first derives from the table and the first row, and each
+//! later one from the key and revision of the batch before it. A receipt lists the ids of its
+//! batch, which gives the batch's size. Sending the same rows under its key then replays the
+//! receipt, while different rows fail with `key-reused`. So no local state is needed, and the file
+//! may be edited from the line where the import stopped.
+//!
+//! Rejected batches leave receipts too, so each link of the chain has numbered attempts.
+//!
+//! A changed flag or an edit near the start of the file starts a new chain. To notice that, an
+//! import also leaves the receipt of an empty write under a key that derives from the file's path.
+
+use std::{cell::Cell, cmp::Reverse, collections::VecDeque, path::Path, time::Duration};
+
+use flower_api::{
+    admin::AdminError,
+    wire::{Outcome, ReadClass, code},
+};
+use indicatif::ProgressBar;
+use sha2::{Digest, Sha256};
+
+use super::{
+    Remote, counted,
+    read::{Position, Rows},
+    remote::{PageRequest, Receipt, error_code},
+};
+use crate::Failure;
+
+/// Few enough that a receipt keeps all their ids.
+const BATCH_ROWS: usize = 1_000;
+/// No more rows are added to a batch of this size.
+const BATCH_BYTES: usize = 256 << 10;
+/// How long an interrupted import waits for the outcome of its last batch.
+const GRACE: Duration = Duration::from_secs(3);
+const INVALID_ROW: &str = "fault:invalid-row";
+/// Errors that depend on the rows of a batch. Halving it avoids them or finds the row.
+const BATCH_ERRORS: [&str; 9] = [
+    INVALID_ROW,
+    code::TOO_LARGE,
+    code::BUDGET,
+    code::INVALID_ARGS,
+    code::MALFORMED,
+    code::INTERNAL,
+    code::DERIVED_REJECTED,
+    code::DERIVED_CYCLE,
+    code::DERIVED_DEPTH,
+];
+
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Report {
+    pub inserted: u64,
+    pub already_imported: u64,
+}
+
+struct Pending {
+    position: Position,
+    json: String,
+}
+
+pub(super) struct Upload<'a> {
+    remote: &'a Remote,
+    table: &'a str,
+    rows: Rows<'a>,
+    bar: ProgressBar,
+    /// Whether to disregard earlier imports of the same rows.
+    again: bool,
+    /// The key that marks the file as imported, until this run has used it.
+    file_key: Option<String>,
+    pending: VecDeque<Pending>,
+    /// The current link of the chain of keys.
+    link: String,
+    batch_rows: usize,
+    /// Whether the outcome of the last batch is unknown.
+    in_doubt: bool,
+    report: Report,
+}
+
+impl<'a> Upload<'a> {
+    pub fn new(
+        remote: &'a Remote,
+        table: &'a str,
+        rows: Rows<'a>,
+        again: bool,
+        bar: ProgressBar,
+    ) -> Self {
+        Self {
+            remote,
+            table,
+            rows,
+            bar,
+            again,
+            file_key: None,
+            pending: VecDeque::new(),
+            link: String::new(),
+            batch_rows: BATCH_ROWS,
+            in_doubt: false,
+            report: Report::default(),
+        }
+    }
+
+    /// Refuses to start over if rows from this file have been imported before.
+    pub fn guard_file(&mut self, path: &Path) {
+        let name = digest(self.table, &path.to_string_lossy());
+        self.file_key = Some(format!("import-file-{name}"));
+    }
+
+    /// Writes all rows, or stops after the current batch once `interrupt` completes.
+    pub async fn run(&mut self, interrupt: impl Future<Output = ()>) -> Result<Report, Failure> {
+        let stop = Cell::new(false);
+        let deadline = async {
+            interrupt.await;
+            stop.set(true);
+            tokio::time::sleep(GRACE).await;
+        };
+        let result = tokio::select! {
+            result = self.write_all(&stop) => result,
+            () = deadline => Err(Failure::here("interrupted")),
+        };
+        result
+            .map(|()| self.report)
+            .map_err(|failure| self.stopped(failure))
+    }
+
+    async fn write_all(&mut self, stop: &Cell<bool>) -> Result<(), Failure> {
+        self.fill()?;
+        let Some(first) = self.pending.front() else {
+            return Ok(());
+        };
+        self.link = digest(self.table, &first.json);
+        let mut free_attempt = None;
+        while !self.pending.is_empty() {
+            if stop.get() {
+                return Err(Failure::here("interrupted"));
+            }
+            free_attempt = match free_attempt {
+                None => self.resume().await?,
+                Some(attempt) => self.write(attempt).await?.then_some(0),
+            };
+            if self.done() == 0 {
+                self.check_new_file().await?;
+            } else if let Some(key) = self.file_key.take() {
+                self.remote
+                    .insert(self.table, std::iter::empty(), &key)
+                    .await?;
+            }
+            self.fill()?;
+        }
+        Ok(())
+    }
+
+    async fn check_new_file(&self) -> Result<(), Failure> {
+        let Some(key) = self.file_key.as_ref().filter(|_| !self.again) else {
+            return Ok(());
+        };
+        if self.remote.receipt(key).await?.is_none() || self.table_is_empty().await? {
+            return Ok(());
+        }
+        Err(Failure::here(
+            "an earlier import of this file wrote different rows, because the file or the flags \
+             have changed; pass --from-line LINE to insert the rows from a line on, or --again for all",
+        ))
+    }
+
+    /// Adds the position and the way to resume to a failure.
+    fn stopped(&self, failure: Failure) -> Failure {
+        let Some(Pending { position, .. }) = self.pending.front() else {
+            return failure;
+        };
+        let done = counted(self.done(), "row");
+        let resume = match self.again && self.done() > 0 {
+            true => "run the command without --again",
+            false => "run the same command",
+        };
+        let advice = if self.in_doubt {
+            "The batch that starts there may have been written. ".to_owned()
+        } else if !BATCH_ERRORS.iter().any(|code| failure.is(code)) {
+            String::new()
+        } else if position.item.is_some() {
+            "Correct or remove this row. ".to_owned()
+        } else {
+            format!("Correct this row, or add --skip-line {}. ", position.line)
+        };
+        failure.reworded(|why| {
+            format!(
+                "the import stopped at {position}, after {done}: {why}\n  \
+                 {advice}To resume without duplicates, {resume}."
+            )
+        })
+    }
+
+    fn done(&self) -> u64 {
+        self.report.inserted + self.report.already_imported
+    }
+
+    fn fill(&mut self) -> Result<(), Failure> {
+        let mut bytes: usize = self.pending.iter().map(|row| row.json.len()).sum();
+        while self.pending.len() < BATCH_ROWS && bytes < BATCH_BYTES {
+            let Some(row) = self.rows.next() else { break };
+            let row = row.map_err(|error| {
+                Failure::here(format!("the file changed after it was validated: {error}"))
+            })?;
+            let (position, json) = (row.position, row.value.to_string());
+            bytes += json.len();
+            self.pending.push_back(Pending { position, json });
+        }
+        Ok(())
+    }
+
+    async fn table_is_empty(&self) -> Result<bool, AdminError> {
+        let mut request = PageRequest {
+            table: self.table,
+            cursor: None,
+            size: 1,
+            desc: false,
+        };
+        let page = self.remote.page(&mut request, ReadClass::Fresh).await?;
+        Ok(page.rows.is_empty())
+    }
+
+    /// Skips the next batch if it is already written. Otherwise returns the first unused attempt.
+    async fn resume(&mut self) -> Result<Option<usize>, Failure> {
+        let mut receipts: Vec<(String, Receipt)> = Vec::new();
+        loop {
+            let key = self.key(receipts.len());
+            match self.remote.receipt(&key).await? {
+                Some(receipt) => receipts.push((key, receipt)),
+                None => break,
+            }
+        }
+        let free_attempt = receipts.len();
+        let at_start = self.done() == 0;
+        receipts.retain(|(_, receipt)| receipt.result.is_some());
+        // If the table is empty, the rows of the earlier import have been deleted.
+        if receipts.is_empty() || (at_start && (self.again || self.table_is_empty().await?)) {
+            return Ok(Some(free_attempt));
+        }
+        receipts.sort_by_key(|(_, receipt)| Reverse(receipt.revision));
+        for (key, receipt) in &receipts {
+            let count = receipt.result.as_ref().map_or(0, Vec::len);
+            match self.send(key, count).await {
+                Ok(revision) => {
+                    self.report.already_imported += count as u64;
+                    self.advance(key, revision, count);
+                    return Ok(None);
+                }
+                Err(error) if error_code(&error) == code::KEY_REUSED => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        // At the start, a mismatch only means that another file has the same first row.
+        if at_start {
+            return Ok(Some(free_attempt));
+        }
+        Err(Failure::here(
+            "the file starts like an earlier import, but differs from it within the next 1000 \
+             rows; pass --from-line LINE to insert the rows from a line on, or --again for all",
+        ))
+    }
+
+    /// Writes the next batch. Returns false if it must be tried again with fewer rows.
+    async fn write(&mut self, attempt: usize) -> Result<bool, Failure> {
+        let key = self.key(attempt);
+        let count = self.batch_rows.min(self.pending.len());
+        self.in_doubt = true;
+        let sent = self.send(&key, count).await;
+        self.in_doubt = match &sent {
+            Ok(_) => false,
+            Err(AdminError::Refused(problem)) => {
+                problem.outcome == Outcome::Unknown || problem.retryable
+            }
+            Err(_) => true,
+        };
+        let error = match sent {
+            Ok(revision) => {
+                self.report.inserted += count as u64;
+                self.advance(&key, revision, count);
+                self.batch_rows = BATCH_ROWS.min(self.batch_rows + self.batch_rows.div_ceil(8));
+                return Ok(true);
+            }
+            Err(error) => error,
+        };
+        match (error_code(&error), invalid_row(&error)) {
+            // An interrupted run's last batch arrived late; its receipt is now there.
+            (code::KEY_REUSED, _) => {}
+            // Write the rows before the invalid one, so that the import stops exactly there.
+            (_, Some(index)) if (1..count).contains(&index) => self.batch_rows = index,
+            (code, None) if count > 1 && BATCH_ERRORS.contains(&code) => {
+                self.batch_rows = count / 2;
+            }
+            _ => return Err(without_batch_index(error).into()),
+        }
+        Ok(false)
+    }
+
+    async fn send(&self, key: &str, count: usize) -> Result<u64, AdminError> {
+        let rows = self.pending.iter().take(count).map(|row| row.json.as_str());
+        self.remote.insert(self.table, rows, key).await
+    }
+
+    fn advance(&mut self, key: &str, revision: u64, count: usize) {
+        self.pending.drain(..count.min(self.pending.len()));
+        self.link = digest(key, &revision.to_string());
+        self.bar.set_position(self.done());
+    }
+
+    fn key(&self, attempt: usize) -> String {
+        format!("import-{}-{attempt}", self.link)
+    }
+}
+
+fn digest(first: &str, second: &str) -> String {
+    hex::encode(&Sha256::digest(format!("{first}\n{second}"))[..16])
+}
+
+/// The position in the batch of the row that the node rejected.
+fn invalid_row(error: &AdminError) -> Option<usize> {
+    match error {
+        AdminError::Refused(problem) if problem.code == INVALID_ROW => {
+            Some(problem.data.as_ref()?["index"].as_u64()? as usize)
+        }
+        _ => None,
+    }
+}
+
+/// The report names the line, so the position in the batch would only confuse.
+fn without_batch_index(mut error: AdminError) -> AdminError {
+    if let AdminError::Refused(problem) = &mut error
+        && problem.code == INVALID_ROW
+    {
+        problem.data = None;
+    }
+    error
+}

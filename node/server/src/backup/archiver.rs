@@ -1,0 +1,217 @@
+//! Continuous log archiving. Each round uploads the newly applied entries and then the head.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use flower_api::limits::MIB;
+use flower_store::LogReader;
+
+use super::{
+    catalog::{self, Catalog, Document},
+    clock::ClockRecord,
+    format::{self, CLOCK, ChunkWriter, HEAD, Head, LOG, Pair, Point, Run},
+    leader::Leader,
+    origin::Refusal,
+    store::Folder,
+};
+use crate::env::{LaneId, Mono};
+
+/// How long a refusal stands before the archive is examined again.
+const REFUSAL_TTL: Duration = Duration::from_secs(60);
+
+/// How far uploads have come. It is ahead of the head after an interrupted round.
+#[derive(Default)]
+pub(super) struct Cursor {
+    /// The last uploaded entry; `None` in a new archive.
+    uploaded: Option<u64>,
+    /// Whether the head in memory is known to be the store's. Any failure clears this.
+    pub verified: bool,
+    refusal: Option<(Refusal, Mono)>,
+    /// When an idle group next writes its head.
+    heartbeat_at: Mono,
+}
+
+impl Leader {
+    pub(super) async fn keep_archiving(&self) {
+        loop {
+            let next = self.archive.env.tick(self.archive.settings.interval);
+            let result = self.archive_log(false).await;
+            self.record("log archiving", &mut self.state.lock().log_error, &result);
+            self.wake.notify_one();
+            next.await;
+        }
+    }
+
+    /// Archives everything applied. Without `force`, an idle group sends no request between
+    /// heartbeats.
+    pub(super) async fn archive_log(&self, force: bool) -> Result<()> {
+        let cursor = &mut *self.cursor.lock().await;
+        let resumed = !std::mem::take(&mut cursor.verified);
+        if resumed {
+            self.resume(cursor).await?;
+        }
+        let (began, began_ms) = (self.archive.env.clock.mono(), self.now_ms());
+        let applied = self.archive.consensus.view().applied().map(|at| at.index);
+        let (behind, drilled) = {
+            let state = self.state.lock();
+            let head = &state.catalog.head;
+            (
+                head.end().map(|end| end.index) != applied,
+                head.drill != state.drill,
+            )
+        };
+        if !behind {
+            self.caught_up(began_ms);
+        }
+        if behind || drilled || force || resumed || began >= cursor.heartbeat_at {
+            self.advance(cursor).await?;
+            self.caught_up(began_ms);
+            cursor.heartbeat_at = began + self.archive.settings.heartbeat();
+        }
+        cursor.verified = true;
+        Ok(())
+    }
+
+    fn caught_up(&self, at_ms: u64) {
+        let mut state = self.state.lock();
+        if !state.catalog.needs_snapshot() {
+            state.caught_up_ms = at_ms;
+        }
+    }
+
+    /// Continues from the head in the store, if the archive is this group's.
+    async fn resume(&self, cursor: &mut Cursor) -> Result<()> {
+        let now = self.archive.env.clock.mono();
+        if let Some((refusal, _)) = cursor.refusal.filter(|(_, until)| now < *until) {
+            return Err(refusal.into());
+        }
+        let timeline = self.archive.timeline().await?;
+        let (head, uploaded) = read_or_rebuild_head(&timeline).await?;
+        let clock = catalog::read_clock(&timeline).await?;
+        if let Err(error) = self.claim(head.end()).await {
+            cursor.refusal = error
+                .downcast_ref::<Refusal>()
+                .map(|refusal| (*refusal, now + REFUSAL_TTL));
+            return Err(error);
+        }
+        let mut state = self.state.lock();
+        if head.runs != state.catalog.head.runs || head.runs.is_empty() {
+            cursor.uploaded = uploaded;
+            state.caught_up_ms = head.end().map_or(state.caught_up_ms, Point::time_ms);
+        }
+        state.drill = state.drill.take().or(head.drill.clone());
+        (state.catalog.head, state.catalog.clock) = (head, clock);
+        Ok(())
+    }
+
+    async fn advance(&self, cursor: &mut Cursor) -> Result<()> {
+        let archive = &self.archive;
+        let timeline = archive.timeline().await?;
+        let end = self.archivable().await?;
+        let index = end.index;
+        while let Some(after) = cursor.uploaded.filter(|uploaded| *uploaded < index) {
+            let log = archive.consensus.log();
+            let read = move || segment(&log, after + 1, index);
+            let Some((range, chunk)) = archive.env.run_on(LaneId::Archive, read).await?? else {
+                warn!(
+                    after,
+                    "log entries were purged before they could be archived; the recoverable \
+                     window has a gap until the next snapshot"
+                );
+                cursor.uploaded = None;
+                break;
+            };
+            archive
+                .upload(&timeline.child(LOG), &range.segment(), chunk)
+                .await?;
+            cursor.uploaded = Some(range.1);
+        }
+        let heartbeat_ms = archive.settings.heartbeat().as_millis() as u64;
+        let (head, mut clock) = {
+            let state = self.state.lock();
+            let (mut head, mut clock) = (state.catalog.head.clone(), state.catalog.clock.clone());
+            clock.observe(head.end(), &end, 2 * heartbeat_ms);
+            match head.runs.last_mut().filter(|_| cursor.uploaded.is_some()) {
+                Some(run) => run.end = end.clone(),
+                None => head.runs.push(Run {
+                    after: index,
+                    end: end.clone(),
+                }),
+            }
+            if let Some(oldest) = state.catalog.manifests.first() {
+                let first = oldest.point.index.min(index);
+                head.runs.retain(|run| run.end.index >= first);
+                clock.expire(first);
+            }
+            head.drill.clone_from(&state.drill);
+            head.heartbeat_ms = Some(heartbeat_ms);
+            (head, clock)
+        };
+        // No head may cover a time before the archive knows that it is ambiguous.
+        self.save_clock(&timeline, &clock).await?;
+        archive
+            .upload(&timeline, HEAD, format::encode(&head)?)
+            .await?;
+        archive.release_log(&head);
+        cursor.uploaded = Some(index);
+        self.state.lock().catalog.head = head;
+        if clock.may_settle(&end)
+            && let Some(store_ms) = timeline.modified_ms(HEAD).await?
+        {
+            clock.settle(&end, store_ms);
+            self.save_clock(&timeline, &clock).await?;
+        }
+        Ok(())
+    }
+
+    async fn save_clock(&self, timeline: &Folder, clock: &ClockRecord) -> Result<()> {
+        if self.state.lock().catalog.clock != *clock {
+            let encoded = format::encode(clock)?;
+            self.archive.upload(timeline, CLOCK, encoded).await?;
+            self.state.lock().catalog.clock = clock.clone();
+        }
+        Ok(())
+    }
+}
+
+/// The head, and the last entry that is archived. A missing or corrupt head is rebuilt from the
+/// snapshots and segments, so that their window is kept.
+async fn read_or_rebuild_head(timeline: &Folder) -> Result<(Head, Option<u64>)> {
+    if let Some(head) = Document::<Head>::read(timeline, HEAD).await?.found() {
+        let uploaded = head.end().map(|end| end.index);
+        return Ok((head, uploaded));
+    }
+    let manifests = Catalog::read(timeline).await?.manifests;
+    let Some((first, last)) = manifests.first().zip(manifests.last()) else {
+        return Ok((Head::default(), None));
+    };
+    let run = Run {
+        after: first.point.index,
+        end: last.point.clone(),
+    };
+    let select = |name: &str, size| Some((Pair::parse(name)?, size));
+    let segments = timeline.child(LOG).list(None, select).await?;
+    let chain = catalog::chain(segments, run.end.index);
+    let uploaded = chain.last().map_or(run.end.index, |(range, _)| range.1);
+    let head = Head {
+        runs: vec![run],
+        ..Head::default()
+    };
+    Ok((head, Some(uploaded)))
+}
+
+/// Compresses one chunk of the entries from `first` to `last`; `None` if `first` was purged.
+fn segment(log: &LogReader, first: u64, last: u64) -> Result<Option<(Pair, Vec<u8>)>> {
+    let (mut chunk, mut next) = (ChunkWriter::new()?, first);
+    while !chunk.is_full() {
+        let records = log.get(next..last + 1, MIB)?;
+        if records.first().map(|record| record.position.index) != Some(next) {
+            break;
+        }
+        for record in records {
+            chunk.push(&record.encode())?;
+            next += 1;
+        }
+    }
+    Ok(chunk.finish()?.map(|bytes| (Pair(first, next - 1), bytes)))
+}

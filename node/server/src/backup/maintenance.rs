@@ -1,0 +1,277 @@
+//! Snapshots, retention and restore drills. They run one at a time, beside log archiving.
+
+use std::{collections::BTreeSet, time::Duration};
+
+use anyhow::{Result, anyhow, bail};
+use flower_api::backup::{Drill, Restored, TakeBackup, Target};
+use flower_store::ImageReader;
+
+use super::{
+    audit, catalog,
+    clock::TOLERANCE_MS,
+    download::Damaged,
+    format::{self, ChunkWriter, LOG, MANIFESTS, Manifest, PARTS, Pair},
+    job::Tracker,
+    leader::Leader,
+    plan::Plan,
+    store::{Folder, LONG_RETRY, SHORT_RETRY, retrying},
+};
+use crate::env::{LaneId, Mono};
+
+const MIN_BACKOFF: Duration = Duration::from_secs(2);
+const MAX_BACKOFF: Duration = Duration::from_secs(300);
+
+/// The oldest snapshot that retention keeps, if it removes any, and the newest snapshot.
+type Retained = (Option<Pair>, Option<Pair>);
+
+impl Leader {
+    pub(super) async fn keep_maintaining(&self) {
+        let clock = &self.archive.env.clock;
+        let (mut backoff, mut retry_at) = (MIN_BACKOFF, Mono::default());
+        let mut pruned = Retained::default();
+        loop {
+            self.wake.notified().await;
+            while let Some((call, job)) = self.next_request() {
+                job.finish(&self.serve(call, &job).await);
+            }
+            if clock.mono() < retry_at || self.state.lock().log_error.is_some() {
+                continue;
+            }
+            let result = self.run_schedules(&mut pruned).await;
+            (retry_at, backoff) = match result {
+                Ok(()) => (Mono::default(), MIN_BACKOFF),
+                Err(_) => (clock.mono() + backoff, MAX_BACKOFF.min(2 * backoff)),
+            };
+            self.record(
+                "backup maintenance",
+                &mut self.state.lock().maintenance_error,
+                &result,
+            );
+        }
+    }
+
+    fn next_request(&self) -> Option<(TakeBackup, Tracker)> {
+        let state = self.state.lock();
+        state
+            .requests
+            .iter()
+            .find(|(_, job)| job.is_running())
+            .cloned()
+    }
+
+    async fn serve(&self, call: TakeBackup, job: &Tracker) -> Result<()> {
+        retrying(SHORT_RETRY, || self.archive_log(true)).await?;
+        if call.verify {
+            return self.drill(job).await;
+        }
+        self.audit(&self.archive.timeline().await?.patient())
+            .await?;
+        let name = Some(call.name);
+        let snapshots = self.state.lock().catalog.snapshots();
+        let snapshot = match snapshots.into_iter().find(|known| known.name == name) {
+            Some(known) => known,
+            None => self.snapshot(name, job).await?.summary(),
+        };
+        job.update(|job| job.snapshot = Some(snapshot));
+        Ok(())
+    }
+
+    async fn run_schedules(&self, pruned: &mut Retained) -> Result<()> {
+        let settings = &self.archive.settings;
+        if !self.state.lock().audited {
+            self.archive_log(false).await?;
+            self.audit(&self.archive.timeline().await?).await?;
+        }
+        let now_ms = self.now_ms();
+        let snapshot_due = {
+            let state = self.state.lock();
+            let last = state.catalog.last_snapshot(now_ms);
+            let last_ms = last.map(|last| last.point.time_ms());
+            state.snapshot_wanted
+                || state.catalog.needs_snapshot()
+                || settings.schedule.is_due(last_ms, now_ms)
+        };
+        if snapshot_due {
+            self.snapshot(None, &Tracker::default()).await?;
+        }
+        let last_ms = self.state.lock().drill.as_ref().map(|last| last.at_ms);
+        // A drill that a fast clock has dated in the future does not count.
+        let last_ms = last_ms.filter(|ms| *ms <= self.now_ms() + TOLERANCE_MS);
+        if settings
+            .drill_schedule
+            .as_ref()
+            .is_some_and(|s| s.is_due(last_ms, self.now_ms()))
+        {
+            // A failure is reported as the drill's result.
+            let _ = self.drill(&Tracker::default()).await;
+        }
+        if self.retained() != *pruned {
+            *pruned = self.prune().await?;
+        }
+        Ok(())
+    }
+
+    async fn snapshot(&self, name: Option<String>, job: &Tracker) -> Result<Manifest> {
+        let archive = &self.archive;
+        // Nothing is uploaded unless the archive is known to be this group's.
+        retrying(SHORT_RETRY, || self.archive_log(false)).await?;
+        let timeline = archive.timeline().await?.patient();
+        let (point, view) = self.current().await?;
+        let (id, parts) = (point.id(), timeline.child(PARTS));
+        let mut manifest = Manifest {
+            name,
+            point,
+            parts: 0,
+            bytes: 0,
+            stored_bytes: view.totals().stored_bytes(),
+        };
+        let uploaded = tokio::select! {
+            done = self.upload_parts(ImageReader::new(view), &parts, &mut manifest, job) => done,
+            why = archive.consensus.hold().ended() => Err(anyhow!("the snapshot was {why}")),
+        };
+        if let Err(error) = uploaded {
+            // If this fails too, retention removes the parts after the next snapshot.
+            let _ = parts
+                .delete(move |name| Pair::parse(name) == Some(id))
+                .await;
+            return Err(error);
+        }
+        // Confirms leadership, and extends the archived log past the snapshot.
+        retrying(LONG_RETRY, || self.archive_log(true)).await?;
+        let encoded = format::encode(&manifest)?;
+        let _listing = self.listing.lock().await;
+        archive
+            .upload(&timeline.child(MANIFESTS), &id.manifest(), encoded)
+            .await?;
+        let (revision, bytes) = (manifest.point.revision.0, manifest.bytes);
+        info!(revision, bytes, "uploaded a backup snapshot");
+        let mut state = self.state.lock();
+        state.snapshot_wanted = false;
+        state.catalog.manifests.push(manifest.clone());
+        Ok(manifest)
+    }
+
+    async fn upload_parts(
+        &self,
+        mut reader: ImageReader,
+        parts: &Folder,
+        manifest: &mut Manifest,
+        job: &Tracker,
+    ) -> Result<()> {
+        job.update(|job| job.total_bytes = reader.total_bytes());
+        loop {
+            let compress = move || {
+                let mut chunk = ChunkWriter::new()?;
+                while !chunk.is_full()
+                    && let Some(frame) = reader.next()
+                {
+                    chunk.push(&frame?)?;
+                }
+                anyhow::Ok(chunk.finish()?.map(|bytes| (bytes, reader)))
+            };
+            let Some((bytes, rest)) = self.archive.env.run_on(LaneId::Backup, compress).await??
+            else {
+                return Ok(());
+            };
+            reader = rest;
+            let name = manifest.point.id().part(manifest.parts);
+            manifest.parts += 1;
+            manifest.bytes += bytes.len() as u64;
+            self.archive.upload(parts, &name, bytes).await?;
+            job.update(|job| job.done_bytes = reader.sent_bytes().min(job.total_bytes));
+        }
+    }
+
+    fn retained(&self) -> Retained {
+        let (settings, catalog) = (&self.archive.settings, &self.state.lock().catalog);
+        let ids = catalog.manifests.iter().map(|manifest| manifest.point.id());
+        let oldest =
+            catalog.oldest_needed(&settings.schedule, settings.retention_ms, self.now_ms());
+        (oldest, ids.max())
+    }
+
+    /// Deletes what has expired, and the parts of interrupted snapshots.
+    async fn prune(&self) -> Result<Retained> {
+        let (group, timeline) = (self.archive.group().await?, self.archive.timeline().await?);
+        // Nothing is deleted on the strength of a snapshot that is no longer in the store, or from
+        // an archive that has changed hands.
+        self.audit(&timeline).await?;
+        self.claim(None).await?;
+        self.current().await?;
+        let _listing = self.listing.lock().await;
+        let (oldest, newest) = self.retained();
+        let manifests = timeline.child(MANIFESTS);
+        if let Some(oldest) = oldest {
+            self.state.lock().catalog.forget_before(oldest);
+            manifests.delete(named(move |id| id < oldest)).await?;
+            timeline
+                .child(LOG)
+                .delete(named(move |range| range.1 <= oldest.0))
+                .await?;
+            for recovery in catalog::timelines(&group).await? {
+                if recovery < self.archive.recovery() {
+                    let old = catalog::timeline_folder(&group, recovery);
+                    old.child(MANIFESTS).delete(|_| true).await?;
+                    old.delete(|_| true).await?;
+                }
+            }
+        }
+        let kept = BTreeSet::from_iter(manifests.list(None, |name, _| Pair::parse(name)).await?);
+        let unused = move |id| Some(id) < newest && !kept.contains(&id);
+        timeline.child(PARTS).delete(named(unused)).await?;
+        Ok((oldest, newest))
+    }
+
+    /// Lists the window's objects, then restores the latest archived state and discards it. The
+    /// download compares its checksum with the one that the live state had at the same log entry.
+    async fn drill(&self, job: &Tracker) -> Result<()> {
+        let began_at = self.archive.consensus.view().revision();
+        let result = self.restore_and_discard(job).await;
+        let drill = Drill {
+            at_ms: self.now_ms(),
+            revision: result
+                .as_ref()
+                .map_or(began_at, |restored| restored.revision),
+            error: result.as_ref().err().map(|error| format!("{error:#}")),
+        };
+        match &drill.error {
+            Some(error) => error!(error, "the restore drill failed"),
+            None => info!(revision = drill.revision.0, "the restore drill passed"),
+        }
+        self.state.lock().drill = Some(drill);
+        result.map(|restored| job.update(|job| job.restored = Some(restored)))
+    }
+
+    async fn restore_and_discard(&self, job: &Tracker) -> Result<Restored> {
+        let (env, consensus) = (&self.archive.env, &self.archive.consensus);
+        let loss = self
+            .audit(&self.archive.timeline().await?.patient())
+            .await?;
+        let damage = self.state.lock().catalog.data_damage();
+        if let Some(why) = loss.or(audit::summary(&damage)) {
+            bail!(why);
+        }
+        if self.state.lock().catalog.needs_snapshot() {
+            self.snapshot(None, &Tracker::default()).await?;
+        }
+        let (root, cluster) = (
+            self.archive.root().await?.patient(),
+            self.archive.cluster()?,
+        );
+        let group = consensus.me().group;
+        let mut plan = Plan::new(&root, cluster, group, Target::Latest, &*env.clock).await?;
+        let downloaded = super::restore::download(env, consensus, &mut plan, job).await;
+        self.state.lock().snapshot_wanted |= match &downloaded {
+            Ok((_, restored)) => !restored.warnings.is_empty(),
+            Err(error) => error.is::<Damaged>(),
+        };
+        let (state, restored) = downloaded?;
+        env.run_on(LaneId::Backup, move || drop(state)).await?;
+        audit::summary(&restored.warnings).map_or(Ok(restored), |why| Err(anyhow!(why)))
+    }
+}
+
+/// Matches object names by their numbers. Foreign names never match.
+fn named(matches: impl Fn(Pair) -> bool) -> impl Fn(&str) -> bool {
+    move |name| Pair::parse(name).is_some_and(&matches)
+}

@@ -1,0 +1,213 @@
+//! Finds the objects that lead to a restore's target.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use flower_api::{ClusterId, GroupId, backup::Target};
+
+use super::{
+    catalog::{self, Catalog, Document, format_time, format_window},
+    clock::{ClockRecord, STORE_TOLERANCE_MS, TOLERANCE_MS},
+    format::{HEAD, Head, LOG, Manifest, Pair, Point},
+    store::Folder,
+};
+use crate::env::{Clock, Mono};
+
+/// Most segments start within this many entries of a snapshot that they span.
+const LOOK_BACK: u64 = 4_096;
+const HEAD_POLL: Duration = Duration::from_secs(1);
+const MAX_HEAD_WAIT: Duration = Duration::from_secs(120);
+
+/// The objects that lead to a target.
+pub struct Plan {
+    pub(super) source: ClusterId,
+    pub(super) timeline: Folder,
+    pub(super) manifest: Manifest,
+    /// Snapshots to try if that one is damaged, oldest first.
+    older: Vec<Manifest>,
+    pub(super) segments: Vec<(Pair, u64)>,
+    pub(super) target: Target,
+    /// At or after the target.
+    pub(super) end: Point,
+    /// Where replay should stop at the latest, unless a clock was wrong.
+    expected_end: u64,
+    pub(super) clock: ClockRecord,
+    /// Problems that do not prevent the restore.
+    pub warnings: Vec<String>,
+    /// The number of the group's newest timeline.
+    pub last_timeline: u32,
+    /// Whether a leader may still be writing to that timeline.
+    pub active: bool,
+}
+
+impl Plan {
+    /// Finds `target` in the newest timeline that has it.
+    pub async fn new(
+        root: &Folder,
+        source: ClusterId,
+        group: GroupId,
+        target: Target,
+        clock: &dyn Clock,
+    ) -> Result<Self> {
+        let folder = catalog::group_folder(root, &source, group);
+        let timelines = catalog::timelines(&folder).await?;
+        let last_timeline = timelines.last().copied().unwrap_or(0);
+        let (mut windows, mut damage, mut active) = (Vec::new(), Vec::new(), false);
+        for recovery in timelines.into_iter().rev() {
+            let timeline = catalog::timeline_folder(&folder, recovery);
+            if let Target::TimeMs(at) = target {
+                wait_for_head(&timeline, at, clock).await?;
+            }
+            let catalog = Catalog::read(&timeline).await?;
+            active |= catalog.is_active(clock.wall_ms());
+            let chosen = choose(&catalog, target, &damage)?;
+            damage.extend(catalog.damage());
+            if let Some((snapshots, end)) = chosen {
+                let mut older: Vec<_> = snapshots.into_iter().rev().cloned().collect();
+                let manifest = older.remove(older.len() - 1);
+                let mut starts = catalog.manifests.iter().map(|later| later.point.index);
+                let next = starts.find(|start| *start > manifest.point.index);
+                let unreached = recovery != last_timeline || catalog.needs_snapshot();
+                if target == Target::Latest && unreached {
+                    damage.push(format!(
+                        "writes after revision {} cannot be restored, because the log that \
+                         follows has no snapshot to start from",
+                        end.revision.0
+                    ));
+                }
+                let mut plan = Self {
+                    source,
+                    timeline,
+                    manifest,
+                    older,
+                    segments: Vec::new(),
+                    target,
+                    end: end.clone(),
+                    expected_end: next.unwrap_or(end.index),
+                    clock: catalog.clock.clone(),
+                    warnings: damage,
+                    last_timeline,
+                    active,
+                };
+                return plan.find_segments().await.map(|()| plan);
+            }
+            let own = catalog.windows();
+            windows.extend(own.iter().rev().map(format_window));
+            // An older timeline ended before this one began, whatever its clock said.
+            if matches!(target, Target::TimeMs(at) if own.iter().any(|w| w.earliest_ms <= at)) {
+                break;
+            }
+        }
+        bail!(unreachable(&source, group, target, damage.pop(), windows))
+    }
+
+    async fn find_segments(&mut self) -> Result<()> {
+        let (after, end) = (self.manifest.point.index, self.end.index);
+        let needed = |range: &Pair| range.1 > after && range.0 <= end;
+        let select = |name: &str, size| Some((Pair::parse(name).filter(needed)?, size));
+        let log = self.timeline.child(LOG);
+        let near = Pair(after.saturating_sub(LOOK_BACK), 0).segment();
+        self.segments = catalog::chain(log.list(Some(&near), select).await?, after);
+        if self.segments.last().map_or(after, |(range, _)| range.1) < end {
+            self.segments = catalog::chain(log.list(None, select).await?, after);
+        }
+        Ok(())
+    }
+
+    /// Switches to the previous snapshot, if there is one that leads to the target.
+    pub(super) async fn fall_back(&mut self) -> Result<bool> {
+        let Some(manifest) = self.older.pop() else {
+            return Ok(false);
+        };
+        self.manifest = manifest;
+        self.find_segments().await.map(|()| true)
+    }
+
+    /// An estimate of what [`Plan::download`] will read.
+    pub fn total_bytes(&self) -> u64 {
+        let segments = self.segments.iter();
+        let expected = segments.filter(|(range, _)| range.0 <= self.expected_end);
+        expected.fold(self.manifest.bytes, |sum, (_, size)| {
+            sum.saturating_add(*size)
+        })
+    }
+}
+
+/// Like [`Catalog::choose`], but only if the result is certain. `newer_damage` is that of newer
+/// timelines.
+fn choose<'a>(
+    catalog: &'a Catalog,
+    target: Target,
+    newer_damage: &[String],
+) -> Result<Option<(Vec<&'a Manifest>, &'a Point)>> {
+    let chosen = catalog.choose(target);
+    Ok(match target {
+        Target::Revision(_) => chosen,
+        // With a document lost, an older state could pass for the latest.
+        Target::Latest => chosen.filter(|(_, end)| {
+            newer_damage.is_empty()
+                && catalog.head_damage.is_none()
+                && catalog.broken.keys().all(|id| id.0 <= end.index)
+        }),
+        Target::TimeMs(at) => {
+            if let Some(why) = catalog.clock.refusal(at) {
+                bail!(
+                    "cannot restore to {}: {why}. Restore to a revision, or to the latest state",
+                    format_time(at)
+                );
+            }
+            let written_ms = catalog.head_ms.filter(|_| chosen.is_some());
+            ensure!(
+                written_ms.is_none_or(|ms| at <= ms.saturating_add(STORE_TOLERANCE_MS)),
+                "cannot restore to {}: the archive was last written before then by the store's \
+                 clock, so that clock or the leader's was wrong. Restore to a revision, or to the \
+                 latest state",
+                format_time(at)
+            );
+            chosen
+        }
+    })
+}
+
+/// Waits until the head covers a time that has passed, as long as a leader may still write it. An
+/// idle group extends its window only now and then.
+async fn wait_for_head(timeline: &Folder, at_ms: u64, clock: &dyn Clock) -> Result<()> {
+    let deadline: Mono = clock.mono() + MAX_HEAD_WAIT;
+    while at_ms <= clock.wall_ms() + TOLERANCE_MS
+        && clock.mono() < deadline
+        && let Document::Found(head, modified_ms) = Document::<Head>::read(timeline, HEAD).await?
+        && head.end().is_some_and(|end| end.time_ms() < at_ms)
+        && head.is_active(clock.wall_ms().saturating_sub(modified_ms))
+    {
+        clock.sleep_until(clock.mono() + HEAD_POLL).await;
+    }
+    Ok(())
+}
+
+/// Why no timeline has the target.
+fn unreachable(
+    source: &ClusterId,
+    group: GroupId,
+    target: Target,
+    damage: Option<String>,
+    mut windows: Vec<String>,
+) -> String {
+    let why = match (damage, target) {
+        (Some(damage), _) => damage,
+        (None, Target::TimeMs(at)) if !windows.is_empty() => {
+            format!("{} is outside the recoverable window", format_time(at))
+        }
+        (None, Target::Revision(at)) if !windows.is_empty() => {
+            format!("revision {} is outside the recoverable window", at.0)
+        }
+        _ => format!("the archive has no snapshot of group {group} of cluster {source}"),
+    };
+    windows.truncate(5);
+    match windows.is_empty() {
+        true => why,
+        false => format!(
+            "{why}; choose a time or revision from {}",
+            windows.join(" or ")
+        ),
+    }
+}

@@ -1,0 +1,186 @@
+//! Restores a group on a running, empty node, in place of a bootstrap.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use flower_api::{
+    GroupId,
+    admin::{Bootstrap, code},
+    backup::{Job, Restore, Restored, Target},
+    wire::Problem,
+};
+use flower_engine::partition::catalog::{CONFIG, Config};
+use flower_store::Verified;
+use tokio::sync::OwnedMutexGuard;
+
+use super::{catalog, download::Guarded, job::Tracker, plan::Plan, store::Folder};
+use crate::{
+    consensus::{Consensus, Detached, Founder},
+    env::{Env, LaneId},
+    group::service::Service,
+};
+
+const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The role of a restored group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// A group of a new cluster.
+    NewCluster,
+    /// The replacement of a lost group in its own cluster.
+    Rejoin,
+}
+
+impl Service {
+    /// Starts or polls a restore.
+    pub(crate) fn restore(&self, call: Restore, mode: Mode) -> Result<Job, Problem> {
+        let refused = |code, why: String| Err(Problem::new(409, code, "Restore refused", why));
+        let me = self.consensus.me();
+        if (call.bootstrap.member, call.bootstrap.group) != (me.member, me.group) {
+            let why = format!("this node is member {} of group {}", me.member, me.group);
+            return refused(code::WRONG_MEMBER, why);
+        }
+        let mut current = self.backups.restore.lock();
+        if let Some((earlier, job)) = &mut *current {
+            // The fence and size change with the FlowerCluster, but the restore stays the same.
+            earlier.bootstrap.fence = call.bootstrap.fence.clone();
+            earlier.bootstrap.size = call.bootstrap.size;
+            if *earlier == call {
+                if let Some(job) = job.poll(self.env.clock.mono()) {
+                    return Ok(job);
+                }
+            } else if job.is_running() {
+                let why = "a different restore is in progress; restart the node to cancel it";
+                return refused(code::UNSAFE, why.into());
+            }
+        }
+        if let Some(cluster) = me.cluster() {
+            let why = format!("this node belongs to cluster {cluster}; restore to an empty node");
+            return refused(code::ALREADY_INITIALIZED, why);
+        }
+        let (service, job) = (self.clone(), Tracker::default());
+        *current = Some((call.clone(), job.clone()));
+        self.env.tasks.spawn_brief("restore", async move {
+            let result = tokio::select! {
+                result = service.run_restore(&call, mode, &job) => result,
+                () = service.env.tasks.stopping() => return,
+            };
+            match &result {
+                Ok(()) => info!("restored the group from a backup"),
+                Err(error) => error!(error = format!("{error:#}"), "the restore failed"),
+            }
+            job.finish(&result);
+        });
+        Ok(Job::default())
+    }
+
+    async fn run_restore(&self, call: &Restore, mode: Mode, job: &Tracker) -> Result<()> {
+        let (env, consensus) = (&self.env, &self.consensus);
+        // After a crash between installing and bootstrapping, only the latter remains.
+        if consensus.view().installed().is_none() {
+            let mut plan = plan(env, call, mode).await?;
+            let rejoin = (mode == Mode::Rejoin).then(|| rejoin_timeline(&mut plan));
+            let rejoin = rejoin.transpose()?;
+            let ((mut state, guard), restored) = download(env, consensus, &mut plan, job).await?;
+            for why in &restored.warnings {
+                warn!(why, "the restore needs attention");
+            }
+            let founder = Founder {
+                member: call.bootstrap.member,
+                address: call.bootstrap.address.clone(),
+                formed: call.bootstrap.size <= 1,
+                rejoin,
+            };
+            let (now_ms, groups) = (env.clock.wall_ms(), call.groups);
+            let source = restored.clone();
+            let detach = move || {
+                check_groups(&mut state, groups)?;
+                Detached::new(state, &source, &founder, now_ms)
+            };
+            let state = env.run_on(LaneId::Backup, detach).await??;
+            consensus.install_restored(state, guard).await?;
+            job.update(|job| job.restored = Some(restored));
+        }
+        let latest = self
+            .backups
+            .restore
+            .lock()
+            .as_ref()
+            .map(|(call, _)| call.bootstrap.clone());
+        let bootstrap = latest.as_ref().unwrap_or(&call.bootstrap);
+        let done = self
+            .bootstrap(bootstrap, env.clock.mono() + BOOTSTRAP_TIMEOUT)
+            .await;
+        done.map(drop).map_err(|problem| anyhow!("{problem}"))
+    }
+}
+
+/// The timeline that a lost group's replacement starts.
+pub fn rejoin_timeline(plan: &mut Plan) -> Result<u32> {
+    ensure!(
+        !plan.active,
+        "the group wrote to its archive moments ago, so it may still be running; stop all its \
+         nodes, and retry 90 seconds later"
+    );
+    if plan.target != Target::Latest {
+        let why = "partitions that were deleted from this group after the target return with \
+                   their data; check `flower partition list`, and delete them again";
+        plan.warnings.push(why.into());
+    }
+    Ok(plan.last_timeline + 1)
+}
+
+async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> {
+    let store = call.store.clone();
+    let root = env
+        .run_on(LaneId::Backup, move || Folder::open(&store))
+        .await??
+        .patient();
+    let Bootstrap { cluster, group, .. } = &call.bootstrap;
+    if mode == Mode::Rejoin {
+        ensure!(
+            call.source.as_ref().is_none_or(|source| source == cluster),
+            "a group can rejoin only the cluster that it is restored from"
+        );
+        return Plan::new(&root, cluster.clone(), *group, call.target, &*env.clock).await;
+    }
+    let source = catalog::find_source(&root, call.source.as_ref(), cluster).await?;
+    ensure!(
+        call.groups <= 1 || !matches!(call.target, Target::Revision(_)),
+        "each group has its own revisions; restore a cluster of several groups to a time"
+    );
+    let plan = |group| Plan::new(&root, source.clone(), group, call.target, &*env.clock);
+    // Group 0 is restored first and keeps its target, so that must suit all the others too.
+    if call.bootstrap.group == GroupId(0) {
+        for group in (1..call.groups).rev().map(GroupId) {
+            plan(group).await.with_context(|| {
+                format!("cannot restore group {group} (if it was added after the target, start over with fewer groups)")
+            })?;
+        }
+    }
+    plan(call.bootstrap.group).await
+}
+
+/// Fails if the source had more groups at the target. The archive may also hold later ones.
+fn check_groups(state: &mut Verified, groups: u32) -> Result<()> {
+    let config = state.meta(CONFIG)?.map(|bytes| Config::decode(&bytes));
+    let needed = config.transpose()?.map_or(0, |config| config.groups.len());
+    ensure!(
+        needed <= groups as usize,
+        "the source has {needed} groups at the target, but the new cluster has {groups}; use the same number"
+    );
+    Ok(())
+}
+
+/// Carries out `plan` on a running node and reports its progress in `job`.
+pub(super) async fn download(
+    env: &Env,
+    consensus: &Consensus,
+    plan: &mut Plan,
+    job: &Tracker,
+) -> Result<(Guarded<OwnedMutexGuard<()>>, Restored)> {
+    job.update(|job| job.total_bytes = plan.total_bytes());
+    let progress = |bytes| job.update(|job| job.done_bytes += bytes);
+    plan.download(env, || consensus.reserve_incoming(), &progress)
+        .await
+}

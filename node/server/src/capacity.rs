@@ -1,0 +1,104 @@
+//! Capacity of a running node: cache resizing, the disk forecast and the memory recommendation.
+
+mod advice;
+mod forecast;
+mod history;
+pub mod limits;
+
+use std::time::Duration;
+
+use flower_api::{capacity::Capacity, sizing::MemoryPlan};
+use flower_store::compaction;
+
+use crate::{env::Fatal, group::service::Service};
+use history::{History, Sample};
+
+const SAMPLE_EVERY: Duration = Duration::from_secs(2);
+
+/// The part of a node's sizing that changes while it runs.
+pub(crate) struct Sizing {
+    pub(crate) plan: Option<MemoryPlan>,
+    target_workers: u32,
+    history: History,
+}
+
+impl Sizing {
+    pub(crate) fn new(plan: Option<MemoryPlan>, workers: u32) -> Self {
+        Self {
+            plan,
+            target_workers: workers,
+            history: History::default(),
+        }
+    }
+}
+
+impl Service {
+    /// Records disk and cache usage until the node stops.
+    pub(crate) async fn sample_usage(self) -> Result<(), Fatal> {
+        let mut snapshots = 0;
+        while self
+            .env
+            .within(SAMPLE_EVERY, self.env.tasks.stopping())
+            .await
+            .is_none()
+        {
+            let (view, disk) = (self.consensus.view(), self.consensus.disk());
+            let state = self.consensus.committed_stats();
+            let sample = Sample {
+                at: self.env.clock.mono(),
+                used_bytes: disk.capacity_bytes.saturating_sub(disk.free_bytes),
+                stored_bytes: state.totals.stored_bytes(),
+                receipt_bytes: state.receipt_bytes,
+                receipts: state.receipts,
+                revision: view.revision().0,
+                hits: state.value_cache.hits + state.page_cache.hits,
+                misses: state.page_cache.misses,
+                evictions: state.page_cache.evictions,
+                cached_bytes: state.value_cache.bytes + state.page_cache.bytes,
+            };
+            // Catching up is not growth, and installing a snapshot resets the cache counters.
+            let installed = std::mem::replace(&mut snapshots, view.images_received()) != snapshots;
+            let replaying = !*self.consensus.recovered().borrow();
+            let history = &mut self.sizing.lock().history;
+            if installed || replaying {
+                *history = History::default();
+            }
+            history.push(sample);
+        }
+        Ok(())
+    }
+
+    /// The capacity section of the node's report.
+    pub(crate) fn capacity(&self) -> Capacity {
+        let consensus = &self.consensus;
+        let sizing = self.sizing.lock();
+        let window = sizing.history.window();
+        let retention = Duration::from_millis(self.settings.retention_ms);
+        Capacity {
+            workers: self.settings.workers,
+            target_workers: sizing.target_workers,
+            recommended_memory_bytes: window
+                .zip(sizing.plan)
+                .and_then(|(window, plan)| advice::memory_limit(&window, &plan)),
+            forecast: window
+                .and_then(|window| forecast::project(&window, &consensus.disk(), retention)),
+            log_bytes: consensus.log_stats().log_bytes,
+            snapshot_bandwidth_bytes: consensus.snapshot_bandwidth(),
+            snapshot_seconds_left: consensus.snapshot_seconds_left(),
+            compaction: consensus.me().compaction(),
+            compaction_needs_bytes: compaction::needs_bytes(consensus.view().committed_totals()),
+        }
+    }
+
+    /// Applies a new memory plan to the caches that can be resized while open.
+    async fn resize(&self, plan: MemoryPlan) {
+        self.queries.registry().resize_cache(plan.query_cache_bytes);
+        self.consensus
+            .recent()
+            .with(|ring| ring.resize(plan.recent_bytes));
+        self.consensus
+            .resize_value_cache(plan.value_cache_bytes)
+            .await;
+        self.sizing.lock().plan = Some(plan);
+    }
+}

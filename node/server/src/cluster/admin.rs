@@ -1,0 +1,305 @@
+//! Creating, deleting, moving and listing partitions. Any node can do these.
+
+use std::time::Duration;
+
+use flower_api::{
+    GroupId, PartitionId, Revision,
+    partitions::{
+        Create, Delete, Move, PartitionInfo, PartitionList, PartitionState, Placement, code,
+    },
+    wire::{self, Problem},
+};
+use flower_engine::{
+    View, ViewError, deploy,
+    partition::{
+        Change, Command, Partition,
+        catalog::{List, Reservation, State, Tenancy},
+    },
+};
+use futures::future::join_all;
+
+use super::{
+    Result,
+    locate::{Inspection, SURVEY, Survey},
+    rpc::{Request, conflict},
+};
+use crate::{
+    env::Mono,
+    group::{deploy::builds, service::Service},
+};
+
+const LIST_PAGE: usize = 500;
+/// How long a request waits for a move before it reports that the move continues.
+const MOVE_WAIT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(50);
+
+/// Partitions, and the name to continue after.
+type Page = (Vec<PartitionInfo>, Option<String>);
+
+impl Service {
+    pub(crate) async fn create_partition(&self, call: Create, deadline: Mono) -> Result<Placement> {
+        let partition = named(&call.name)?;
+        call.group
+            .map(|group| self.check_group(group))
+            .transpose()?;
+        let survey = self
+            .survey(&Request::Inspect(partition.clone()), deadline)
+            .await?;
+        let (group, changed) = match survey.holder(&partition) {
+            Ok((group, _)) => (group, false),
+            Err(problem) if problem.code == wire::code::UNKNOWN_PARTITION => {
+                let reserved = self
+                    .reserve(&partition, call.group, &survey, deadline)
+                    .await?;
+                let create = Command::Change(
+                    partition.clone(),
+                    reserved.epoch,
+                    Change::Create {
+                        above: reserved.above,
+                        deploy: !call.for_import,
+                    },
+                );
+                self.run_in(reserved.group, create, deadline).await?;
+                (reserved.group, true)
+            }
+            Err(problem) => return Err(problem),
+        };
+        if call.group.is_some_and(|wanted| wanted != group) {
+            return Err(conflict(format!(
+                "partition '{partition}' already exists in group {group}; use `flower partition move`"
+            )));
+        }
+        Ok(placement(partition, group, changed))
+    }
+
+    /// Reserves a name, or returns the reservation of an interrupted or concurrent creation.
+    async fn reserve(
+        &self,
+        partition: &Partition,
+        group: Option<GroupId>,
+        survey: &Survey,
+        deadline: Mono,
+    ) -> Result<Reservation> {
+        let root = self.root_group()?;
+        let emptiest = survey
+            .responses
+            .iter()
+            .min_by_key(|(group, found)| (found.partitions, *group));
+        let group = group.or(emptiest.map(|(group, _)| *group)).unwrap_or(root);
+        if survey
+            .responses
+            .iter()
+            .all(|(responded, _)| *responded != group)
+        {
+            // Fail before the name is tied to a group that is down.
+            self.ask::<Inspection>(group, &Request::Inspect(partition.clone()), deadline)
+                .await?;
+        }
+        let (epoch, above) = survey.newest().map_or((0, Revision(0)), |(_, deleted)| {
+            (deleted.epoch, deleted.revision)
+        });
+        let wanted = Reservation {
+            epoch: epoch + 1,
+            group,
+            above,
+        };
+        self.run_in(root, Command::Reserve(partition.clone(), wanted), deadline)
+            .await?;
+        let stored: Inspection = self
+            .ask(root, &Request::Inspect(partition.clone()), deadline)
+            .await?;
+        stored.reservation.ok_or_else(|| partition.unknown())
+    }
+
+    pub(crate) async fn delete_partition(&self, call: Delete, deadline: Mono) -> Result<Placement> {
+        let partition = named(&call.name)?;
+        if call.confirm != call.name {
+            return Err(invalid(format!(
+                "deleting partition '{partition}' destroys its data; repeat its name in 'confirm'"
+            )));
+        }
+        let survey = self
+            .survey(&Request::Inspect(partition.clone()), deadline)
+            .await?;
+        let (group, tenancy) = survey.holder(&partition)?;
+        self.run_in(
+            group,
+            Command::Change(partition.clone(), tenancy.epoch, Change::Delete),
+            deadline,
+        )
+        .await?;
+        info!(%partition, %group, "partition deleted");
+        Ok(placement(partition, group, true))
+    }
+
+    pub(crate) async fn move_partition(&self, call: Move, deadline: Mono) -> Result<Placement> {
+        let (partition, to) = (named(&call.name)?, call.group);
+        self.check_group(to)?;
+        let inspect = Request::Inspect(partition.clone());
+        let survey = self.survey(&inspect, deadline).await?;
+        let (from, tenancy) = survey.holder(&partition)?;
+        match tenancy.state.destination() {
+            None if from == to => return Ok(placement(partition, to, false)),
+            None => {
+                let start = Command::Change(partition.clone(), tenancy.epoch, Change::Move(to));
+                self.run_in(from, start, deadline).await?;
+            }
+            Some(other) if other != to => {
+                return Err(conflict(format!(
+                    "partition '{partition}' is already moving to group {other}; wait for that move to finish"
+                )));
+            }
+            Some(_) => {}
+        }
+        let until = deadline.min(self.env.clock.mono() + MOVE_WAIT);
+        while self.env.clock.mono() + POLL < until {
+            self.env.sleep(POLL).await;
+            let source: Inspection = self.ask(from, &inspect, deadline).await?;
+            match source.tenancy.map(|tenancy| tenancy.state) {
+                Some(State::Elsewhere) => return Ok(placement(partition, to, true)),
+                Some(State::Active(Some(why))) => {
+                    let detail = format!(
+                        "the move was undone, and partition '{partition}' remains in group {from}: {why}"
+                    );
+                    return Err(Box::new(Problem::new(
+                        409,
+                        code::MOVE_FAILED,
+                        "Move failed",
+                        detail,
+                    )));
+                }
+                _ => {}
+            }
+        }
+        Err(self.move_progress(&partition, to, deadline).await)
+    }
+
+    async fn move_progress(
+        &self,
+        partition: &Partition,
+        to: GroupId,
+        deadline: Mono,
+    ) -> Box<Problem> {
+        let found = self
+            .ask::<Inspection>(to, &Request::Inspect(partition.clone()), deadline)
+            .await;
+        let mut problem = partition.moving();
+        if let Ok(Some(Tenancy {
+            state: State::Incoming(batches),
+            ..
+        })) = found.map(|found| found.tenancy)
+        {
+            problem.detail =
+                format!("moving partition '{partition}' to group {to}: {batches} batches copied");
+        }
+        problem
+    }
+
+    fn check_group(&self, group: GroupId) -> Result<()> {
+        let all = self.all_groups()?;
+        let names: Vec<_> = all.iter().map(ToString::to_string).collect();
+        match all.contains(&group) {
+            true => Ok(()),
+            false => Err(invalid(format!(
+                "group {group} does not exist; the cluster's groups are: {}",
+                names.join(", ")
+            ))),
+        }
+    }
+
+    pub(crate) async fn list_partitions(&self) -> Result<PartitionList> {
+        let groups = self.all_groups()?;
+        let responses = join_all(groups.iter().map(|group| self.list_group(*group))).await;
+        let mut list = PartitionList::default();
+        for (group, response) in groups.into_iter().zip(responses) {
+            match response {
+                Ok(partitions) => list.partitions.extend(partitions),
+                Err(_) => list.unavailable.push(group),
+            }
+        }
+        list.partitions
+            .sort_by_cached_key(|one| (one.name.0 != PartitionId::ROOT, one.name.clone()));
+        Ok(list)
+    }
+
+    async fn list_group(&self, group: GroupId) -> Result<Vec<PartitionInfo>> {
+        let (mut all, mut next) = (Vec::new(), Some(String::new()));
+        while let Some(after) = next {
+            let page: Page = self
+                .ask(group, &Request::List(after), self.env.clock.mono() + SURVEY)
+                .await?;
+            all.extend(page.0);
+            next = page.1;
+        }
+        Ok(all)
+    }
+
+    pub(super) fn list_page(&self, view: &dyn View, after: &str) -> Result<Page> {
+        let tenancies = self.stored(List::Tenancies.page::<Tenancy>(view, after, LIST_PAGE))?;
+        let next = tenancies
+            .get(LIST_PAGE - 1)
+            .map(|(last, _)| last.to_string());
+        let root = (after.is_empty() && self.serves(&Partition::ROOT)?)
+            .then_some((Partition::ROOT, State::Active(None)));
+        let mut page = Vec::new();
+        for (partition, state) in root
+            .into_iter()
+            .chain(tenancies.into_iter().map(|(p, tenancy)| (p, tenancy.state)))
+        {
+            page.extend(self.stored(describe(view, self.group(), partition, &state))?);
+        }
+        Ok((page, next))
+    }
+}
+
+fn describe(
+    view: &dyn View,
+    group: GroupId,
+    partition: Partition,
+    state: &State,
+) -> std::result::Result<Option<PartitionInfo>, ViewError> {
+    let state = match state {
+        State::Active(_) => PartitionState::Active,
+        State::Outgoing(_) => PartitionState::Outgoing,
+        State::Frozen(_) | State::Committed(..) => PartitionState::Frozen,
+        State::Incoming(_) => PartitionState::Incoming,
+        _ if List::Unpurged.get::<()>(view, &partition)?.is_some() => PartitionState::Removing,
+        State::Elsewhere | State::Deleted => return Ok(None),
+    };
+    let view = partition.within(view);
+    let (build, failed_build) = builds(&view)?;
+    Ok(Some(PartitionInfo {
+        name: PartitionId(partition.into()),
+        group,
+        state,
+        deployment: deploy::active(&view)?.map(|(hash, ..)| hash),
+        build,
+        failed_build,
+    }))
+}
+
+fn named(name: &str) -> Result<Partition> {
+    if name == PartitionId::ROOT {
+        return Err(invalid(
+            "the default partition '_' cannot be created, deleted or moved".into(),
+        ));
+    }
+    Partition::new(name).map_err(invalid)
+}
+
+fn placement(partition: Partition, group: GroupId, changed: bool) -> Placement {
+    Placement {
+        name: PartitionId(partition.into()),
+        group,
+        changed,
+    }
+}
+
+pub(super) fn invalid(detail: String) -> Box<Problem> {
+    Box::new(Problem::new(
+        400,
+        wire::code::MALFORMED,
+        "Malformed request",
+        detail,
+    ))
+}

@@ -1,0 +1,117 @@
+//! A leader's background work. It is all recorded in the state, so the next leader resumes it.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    time::Duration,
+};
+
+use flower_api::GroupId;
+use flower_engine::partition::{self, Command, Partition, catalog::List};
+use futures::future::join_all;
+use parking_lot::Mutex;
+
+use super::Result;
+use crate::{env::Fatal, group::service::Service};
+
+const STEP_LIMIT: Duration = Duration::from_secs(30);
+const RETRY: Duration = Duration::from_millis(500);
+/// Partitions per maintenance step. After a slow or failed step, it starts again from one.
+const MAX_BATCH: usize = 64;
+const SLOW_STEP: Duration = Duration::from_millis(100);
+
+impl Service {
+    pub(crate) async fn lead_partitions(self) -> std::result::Result<(), Fatal> {
+        let mut leadership = self.consensus.leadership();
+        loop {
+            let leads = leadership.borrow_and_update().is_some();
+            let (batch, versions) = (AtomicUsize::new(1), Mutex::default());
+            tokio::select! {
+                biased;
+                () = self.env.tasks.stopping() => return Ok(()),
+                Ok(()) = leadership.changed() => {}
+                () = self.repeat("maintain partitions", || self.maintain(&batch)), if leads => {}
+                () = self.repeat("update a group", || self.distribute(&versions)), if leads => {}
+                () = self.repeat("move a partition", || self.run_moves()), if leads => {}
+                () = self.repeat("discard a partial copy", || self.discard_copies()), if leads => {}
+            }
+        }
+    }
+
+    /// Runs `step` after every change to deployments or partitions, including its own.
+    async fn repeat<F: Future<Output = Result<()>>>(&self, task: &str, step: impl Fn() -> F) {
+        let (mut changes, mut failing) = (self.consensus.deployments(), false);
+        loop {
+            let index = *changes.borrow_and_update();
+            if !self
+                .consensus
+                .wait_applied(index, self.env.clock.mono() + STEP_LIMIT)
+                .await
+            {
+                self.env.sleep(RETRY).await;
+                continue;
+            }
+            let result = step().await;
+            if let (Err(problem), false) = (&result, failing) {
+                warn!(%problem, "cannot {task}; retrying");
+            }
+            failing = result.is_err();
+            if failing || changes.changed().await.is_err() {
+                self.env.sleep(RETRY).await;
+            }
+        }
+    }
+
+    async fn maintain(&self, batch: &AtomicUsize) -> Result<()> {
+        let Some(config) = self.config()? else {
+            return Ok(());
+        };
+        let view = self.consensus.view();
+        let any = |list: List| {
+            self.stored(list.first(&*view, 1))
+                .map(|found| !found.is_empty())
+        };
+        if any(List::Backfilling)? {
+            self.builder.wake();
+        }
+        let size = batch.swap(1, Ordering::Relaxed);
+        let command = if self.stored(partition::is_outdated(&*view, &config))? {
+            Command::RollOut { again: false }
+        } else if any(List::Outdated)? || any(List::Unpurged)? || any(List::Unswept)? {
+            Command::Maintain(size)
+        } else {
+            return Ok(());
+        };
+        drop(view);
+        let started = self.env.clock.mono();
+        self.run_here(Arc::new(command), started + STEP_LIMIT)
+            .await?;
+        if self.env.clock.mono() - started < SLOW_STEP {
+            batch.store(MAX_BATCH.min(2 * size), Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Updates the other groups. `versions` holds the settings that each is known to have.
+    async fn distribute(&self, versions: &Mutex<BTreeMap<GroupId, u64>>) -> Result<()> {
+        let (Some(config), true) = (self.config()?, self.serves(&Partition::ROOT)?) else {
+            return Ok(());
+        };
+        let update = |group| async move {
+            if versions.lock().get(&group) != Some(&config.version) {
+                self.configure(group, self.env.clock.mono() + STEP_LIMIT)
+                    .await?;
+                versions.lock().insert(group, config.version);
+            }
+            Ok(())
+        };
+        let groups = self.groups.addresses()?.len() as u32;
+        join_all((1..groups).map(GroupId).map(update))
+            .await
+            .into_iter()
+            .collect()
+    }
+}

@@ -1,0 +1,197 @@
+//! Moves partitions out of the group that this node leads, one at a time.
+//!
+//! The partition keeps serving while it is copied, and keys that change meanwhile are copied again.
+//! It is frozen only for the last of those, so the pause depends on its write rate, not its size.
+//! A new leader starts an uncommitted copy from the beginning.
+
+use std::{sync::Arc, time::Duration};
+
+use flower_api::{GroupId, partitions::code};
+use flower_engine::partition::{
+    Change, Command, Partition, Records,
+    catalog::{List, State, Tenancy},
+};
+
+use super::{Result, rpc::conflict};
+use crate::{
+    env::Mono,
+    group::service::Service,
+    partition::write::tracker::{Keys, Tracking},
+};
+
+/// How long either group may take over a step before the move is aborted.
+const STEP_LIMIT: Duration = Duration::from_secs(10);
+const RETRY: Duration = Duration::from_millis(100);
+/// The backlog of changed keys that interrupts the bulk copy.
+const BACKLOG_KEYS: usize = 2_048;
+/// The partition is frozen once the backlog is this small, or after this many rounds.
+const FINAL_KEYS: usize = 512;
+const CATCH_UP_ROUNDS: usize = 8;
+
+struct Move<'a> {
+    service: &'a Service,
+    partition: Partition,
+    to: GroupId,
+    epoch: u64,
+    batches: u64,
+}
+
+impl Service {
+    pub(super) async fn run_moves(&self) -> Result<()> {
+        let leaving = self.stored(List::Leaving.first(&*self.consensus.view(), usize::MAX))?;
+        let mut result = Ok(());
+        for partition in leaving {
+            result = result.and(self.run_move(partition).await);
+        }
+        result
+    }
+
+    async fn run_move(&self, partition: Partition) -> Result<()> {
+        loop {
+            let tenancy = self.stored(partition.tenancy(&*self.consensus.view()))?;
+            let Some(Tenancy { epoch, state, .. }) = tenancy else {
+                return Ok(());
+            };
+            let Some(to) = state.destination() else {
+                return Ok(());
+            };
+            let mut this = Move {
+                service: self,
+                partition: partition.clone(),
+                to,
+                epoch,
+                batches: 0,
+            };
+            if let State::Committed(_, floor) = state {
+                match this.at_destination(epoch, Change::Activate(floor)).await {
+                    Err(problem) if problem.code == code::MOVE_FAILED => {
+                        this.at_source(Change::Reopen).await?;
+                        continue;
+                    }
+                    result => result?,
+                }
+                this.at_source(Change::Finish).await?;
+                info!(%partition, group = %to, "partition moved");
+                return Ok(());
+            }
+            if let Err(problem) = this.copy().await {
+                // The sequencer rejects this if the move was committed after all.
+                this.at_source(Change::Abort(problem.detail.clone()))
+                    .await?;
+                warn!(%partition, %problem, "partition move aborted");
+            }
+        }
+    }
+
+    /// Has the destinations of aborted moves drop what they received.
+    pub(super) async fn discard_copies(&self) -> Result<()> {
+        let mut result = Ok(());
+        for to in (0..self.groups.addresses()?.len() as u32).map(GroupId) {
+            let abandoned =
+                self.stored(List::Abandoned(to).page(&*self.consensus.view(), "", 1))?;
+            for (partition, epoch) in abandoned {
+                let this = Move {
+                    service: self,
+                    partition,
+                    to,
+                    epoch,
+                    batches: 0,
+                };
+                match this.at_destination(epoch, Change::Discard).await {
+                    Ok(()) => this.at_source(Change::Discarded(to)).await?,
+                    failed => result = failed,
+                }
+            }
+        }
+        result
+    }
+}
+
+impl Move<'_> {
+    /// Copies the partition and commits the move.
+    async fn copy(&mut self) -> Result<()> {
+        let service = self.service;
+        self.at_source(Change::Restart).await?;
+        self.epoch += 1;
+        self.offer().await?;
+        let changes = service.router.writer().track(&self.partition);
+        self.at_source(Change::Barrier).await?;
+        let mut cursor = None;
+        loop {
+            let page = Records::page(&*service.consensus.view(), &self.partition, cursor.as_ref());
+            let page = service.stored(page)?;
+            cursor = page.cursor();
+            match page.is_empty() {
+                true => tokio::task::yield_now().await,
+                false => self.send(page).await?,
+            }
+            if cursor.is_none() {
+                break;
+            }
+            if changes.backlog() > BACKLOG_KEYS {
+                self.catch_up(&changes).await?;
+            }
+        }
+        for _ in 0..CATCH_UP_ROUNDS {
+            if changes.backlog() > FINAL_KEYS {
+                self.catch_up(&changes).await?;
+            }
+        }
+        self.at_source(Change::Freeze).await?;
+        self.send_keys(take(&changes)?).await?;
+        self.at_source(Change::Commit(self.batches)).await
+    }
+
+    /// Waits until the destination has removed any earlier copy and accepts a new one.
+    async fn offer(&self) -> Result<()> {
+        self.at_destination(self.epoch - 1, Change::Discard).await?;
+        loop {
+            match self.at_destination(self.epoch, Change::Offer).await {
+                Err(problem) if problem.code == code::BUSY => self.service.env.sleep(RETRY).await,
+                result => return result,
+            }
+        }
+    }
+
+    async fn catch_up(&mut self, changes: &Tracking) -> Result<()> {
+        let keys = take(changes)?;
+        // Keys are tracked when they are proposed, and must be read after they are applied.
+        self.at_source(Change::Barrier).await?;
+        self.send_keys(keys).await
+    }
+
+    async fn send_keys(&mut self, mut keys: Keys) -> Result<()> {
+        while !keys.is_empty() {
+            let batch = Records::of_keys(&*self.service.consensus.view(), &mut keys);
+            self.send(self.service.stored(batch)?).await?;
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, batch: Records) -> Result<()> {
+        self.at_destination(self.epoch, Change::Receive(self.batches, batch))
+            .await?;
+        self.batches += 1;
+        Ok(())
+    }
+
+    async fn at_source(&self, change: Change) -> Result<()> {
+        let command = Command::Change(self.partition.clone(), self.epoch, change);
+        self.service
+            .run_here(Arc::new(command), self.deadline())
+            .await
+    }
+
+    async fn at_destination(&self, epoch: u64, change: Change) -> Result<()> {
+        let command = Command::Change(self.partition.clone(), epoch, change);
+        self.service.run_in(self.to, command, self.deadline()).await
+    }
+
+    fn deadline(&self) -> Mono {
+        self.service.env.clock.mono() + STEP_LIMIT
+    }
+}
+
+fn take(changes: &Tracking) -> Result<Keys> {
+    changes.take().map_err(|why| conflict(why.into()))
+}

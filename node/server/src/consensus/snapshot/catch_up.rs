@@ -1,0 +1,131 @@
+//! Snapshot catch-up on request. openraft sends a snapshot only when the entries that a follower
+//! needs are gone, so the leader purges its log past that follower.
+
+use flower_api::{
+    MemberId,
+    admin::{Done, OfMember},
+    report::FollowerLag,
+    wire::Problem,
+};
+
+use crate::consensus::{
+    Consensus,
+    members::plan::{stale, unsafe_now},
+    report::version,
+    storage::upkeep::{RECENT, set_compaction_point},
+};
+
+impl Consensus {
+    /// Makes a lagging member catch up from a snapshot instead of the log. Returns once the log
+    /// purge is under way; the report shows the transfer.
+    ///
+    /// # Errors
+    /// `not-leader`, `stale-configuration`, or `unsafe` when no snapshot can or need be sent.
+    pub async fn catch_up(&self, call: &OfMember) -> Result<Done, Problem> {
+        let inner = &self.0;
+        let current = version(self.leading()?.membership_config.log_id());
+        if call.fence.configuration.is_some_and(|seen| seen != current) {
+            return Err(stale(current, call.fence.configuration));
+        }
+        if let Some(why) = inner.space.refuses_to_send() {
+            return Err(unsafe_now(why));
+        }
+        if inner.links.low_on_space().contains(&call.member) {
+            return Err(unsafe_now(
+                "the member has no room for a snapshot; enlarge its volume",
+            ));
+        }
+        set_compaction_point(&inner.env, &inner.raft, &inner.state).await;
+        match inner.outgoing.current() {
+            Some((to, _)) if to == call.member => return Ok(self.done()),
+            Some((to, _)) => {
+                return Err(unsafe_now(format!(
+                    "member {to} is receiving a snapshot; try again afterwards"
+                )));
+            }
+            None => {}
+        }
+        let metrics = self.leading()?;
+        let durable = inner.state.checkpoint_position().map(|at| at.index);
+        let covered = metrics.snapshot.map(|id| id.index).min(durable);
+        let followers = self.followers(&metrics);
+        let upto = purge_point(call.member, &followers, covered).map_err(unsafe_now)?;
+        let archived = inner.unarchived.first().checked_sub(1).min(Some(upto));
+        let upto = purge_point(call.member, &followers, archived).map_err(|_| {
+            unsafe_now("the entries that the member lacks are not backed up yet; try again later")
+        })?;
+        info!(member = %call.member, upto, "purging the log to force a snapshot");
+        inner.outgoing.release_log(upto);
+        let purged = inner.raft.trigger().purge_log(upto).await;
+        purged.map_err(|error| unsafe_now(error.to_string()))?;
+        Ok(self.done())
+    }
+
+    /// Limit on outgoing snapshot transfers, in bytes per second.
+    pub fn snapshot_bandwidth(&self) -> u64 {
+        self.0.outgoing.bandwidth()
+    }
+
+    /// Changes that limit, also for a transfer in progress.
+    pub fn set_snapshot_bandwidth(&self, bytes_per_second: u64) {
+        self.0.outgoing.set_bandwidth(bytes_per_second);
+    }
+
+    /// Estimated seconds left for the snapshot that is being sent.
+    pub fn snapshot_seconds_left(&self) -> Option<u64> {
+        self.0.outgoing.seconds_left(self.0.env.clock.mono())
+    }
+}
+
+/// The last entry to purge: past `member`, but not past `covered` or any reachable follower that
+/// is ahead of `member`.
+fn purge_point(
+    member: MemberId,
+    followers: &[FollowerLag],
+    covered: Option<u64>,
+) -> Result<u64, String> {
+    let target = followers.iter().find(|one| one.member == member);
+    let target =
+        target.ok_or_else(|| format!("member {member} is not a follower of this leader"))?;
+    let reachable = |one: &&FollowerLag| {
+        one.contact_ms
+            .is_some_and(|ms| u128::from(ms) < RECENT.as_millis())
+    };
+    let others = followers.iter().filter(reachable).map(|one| one.matched);
+    let upto = others
+        .filter(|matched| *matched > target.matched)
+        .fold(covered, Option::min);
+    upto.filter(|_| upto > target.matched)
+        .ok_or_else(|| format!("member {member} has already caught up and needs no snapshot"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_purge_passes_the_target_and_spares_reachable_followers() {
+        let follower = |id, matched, contact_ms| FollowerLag {
+            member: MemberId(id),
+            matched,
+            lag_entries: 0,
+            contact_ms: Some(contact_ms),
+            image: None,
+        };
+        for (target, other, contact_ms, expected) in [
+            (Some(10), 95, 1, Some(90)),
+            (Some(10), 50, 1, Some(50)),
+            (Some(10), 50, 60_000, Some(90)),
+            (Some(10), 10, 1, Some(90)),
+            (None, 50, 1, Some(50)),
+            (Some(90), 95, 1, None),
+        ] {
+            let followers = [follower(1, target, 1), follower(2, Some(other), contact_ms)];
+            assert_eq!(
+                purge_point(MemberId(1), &followers, Some(90)).ok(),
+                expected
+            );
+            assert!(purge_point(MemberId(3), &followers, Some(90)).is_err());
+        }
+    }
+}

@@ -1,0 +1,300 @@
+//! openraft's network client, built on the links. Converts its messages to the wire format and sets
+//! a deadline on each request. `server` handles incoming requests.
+
+use std::{sync::Arc, time::Duration};
+
+use flower_api::MemberId;
+use futures::{Stream, future::BoxFuture, stream::BoxStream};
+use openraft::{
+    RaftNetworkFactory, RaftNetworkV2, Snapshot,
+    errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
+    network::{Backoff, RPCOption, stream_append_sequential},
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+        TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+        VoteResponse,
+    },
+};
+
+use super::{
+    links::{CallError, Links},
+    wire::{Append, AppendOutcome, Purpose, Request, Response, TransferRefusal},
+};
+
+use crate::consensus::{
+    snapshot::transfer::{self, Outgoing},
+    storage::state::Image,
+    types::{LogId, Peer, Types, Vote, WireVote, log_id, position, record},
+};
+
+/// Timeout for an append, plus its transit time. It allows for a slow follower disk, because
+/// openraft discards a late response and resends the same entries.
+const APPEND_LIMIT: Duration = Duration::from_secs(3);
+/// The initial reconnection delays, in milliseconds.
+const BACKOFF: [u64; 4] = [50, 100, 200, 400];
+/// The delay for all later attempts, in milliseconds.
+const BACKOFF_MAX: u64 = 500;
+
+type Rpc<T> = Result<T, RPCError<Types>>;
+
+/// Creates openraft's network clients.
+pub(crate) struct Network {
+    pub(crate) links: Arc<Links>,
+    pub(crate) outgoing: Arc<Outgoing>,
+}
+
+/// A client for one member and purpose.
+pub(crate) struct Client {
+    links: Arc<Links>,
+    outgoing: Arc<Outgoing>,
+    member: MemberId,
+    address: String,
+    append: Purpose,
+}
+
+impl Network {
+    fn client(&self, target: u64, peer: &Peer, append: Purpose) -> Client {
+        Client {
+            links: self.links.clone(),
+            outgoing: self.outgoing.clone(),
+            member: MemberId(target),
+            address: peer.address.clone(),
+            append,
+        }
+    }
+}
+
+impl RaftNetworkFactory<Types> for Network {
+    type Network = Client;
+
+    async fn new_client(&mut self, target: u64, peer: &Peer) -> Client {
+        self.client(target, peer, Purpose::Append)
+    }
+    async fn new_heartbeat_client(&mut self, target: u64, peer: &Peer) -> Client {
+        self.client(target, peer, Purpose::Heartbeat)
+    }
+    async fn new_snapshot_client(&mut self, target: u64, peer: &Peer) -> Client {
+        self.client(target, peer, Purpose::Image)
+    }
+}
+
+impl Client {
+    async fn call(
+        &self,
+        purpose: Purpose,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<Response, RPCError<Types>> {
+        let called = self
+            .links
+            .call(self.member, &self.address, purpose, request, limit)
+            .await;
+        match called {
+            Ok(Response::Failed(why)) => Err(network(&format!(
+                "member {} at {}: {why}",
+                self.member, self.address
+            ))),
+            Ok(response) => Ok(response),
+            Err(error @ CallError::Unreachable { .. }) => {
+                Err(RPCError::Unreachable(Unreachable::new(&error)))
+            }
+            Err(error @ CallError::Lost { .. }) => {
+                Err(RPCError::Network(NetworkError::new(&error)))
+            }
+        }
+    }
+
+    async fn ask_for_vote(
+        &self,
+        rpc: VoteRequest<Types>,
+        pre: bool,
+        option: &RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        let request = Request::Vote {
+            pre,
+            vote: WireVote::from(&rpc.vote),
+            last: rpc.last_log_id.as_ref().map(position),
+            transfer: rpc.leadership_transfer,
+        };
+        match self
+            .call(Purpose::Control, &request, option.soft_ttl())
+            .await?
+        {
+            Response::Vote {
+                vote,
+                granted,
+                last,
+            } => Ok(VoteResponse::new(
+                Vote::from(vote),
+                last.map(log_id),
+                granted,
+            )),
+            other => Err(unexpected(&other)),
+        }
+    }
+}
+
+fn network(why: &str) -> RPCError<Types> {
+    RPCError::Network(NetworkError::from_string(why))
+}
+
+fn unexpected(response: &Response) -> RPCError<Types> {
+    network(&format!("unexpected response: {response:?}"))
+}
+
+impl RaftNetworkV2<Types> for Client {
+    type SnapshotData = Image;
+
+    async fn append_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<Types>,
+        option: RPCOption,
+    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        let next = rpc.prev_log_id.as_ref().map_or(0, |id| id.index + 1);
+        if !rpc.entries.is_empty() && !self.outgoing.keeps(next) {
+            return Err(network(
+                "the log entries it needs are being purged; it will receive a snapshot",
+            ));
+        }
+        let id = |id: &Option<LogId>| id.as_ref().map(position);
+        let vote = WireVote::from(&rpc.vote);
+        let request = Request::Append(Append {
+            vote,
+            acknowledged: self.links.acknowledged(self.member, vote),
+            previous: id(&rpc.prev_log_id),
+            committed: id(&rpc.leader_commit),
+            records: rpc.entries.iter().map(|e| record(e).encode()).collect(),
+            word: self.links.contacts().word(self.member),
+        });
+        let limit = match self.append {
+            Purpose::Heartbeat => option.hard_ttl(),
+            _ => APPEND_LIMIT,
+        };
+        match self.call(self.append, &request, limit).await? {
+            Response::Append {
+                answer, low_space, ..
+            } => {
+                self.links.learn_space(self.member, low_space);
+                Ok(match answer {
+                    AppendOutcome::Success => {
+                        // An append without entries proves nothing about the follower's disk.
+                        if let Some(last) = rpc.entries.last() {
+                            let last = position(&last.log_id);
+                            self.links.learn_acknowledged(self.member, vote, last);
+                        }
+                        AppendEntriesResponse::Success
+                    }
+                    AppendOutcome::Partial(upto) => {
+                        if let Some(upto) = upto {
+                            self.links.learn_acknowledged(self.member, vote, upto);
+                        }
+                        AppendEntriesResponse::PartialSuccess(upto.map(log_id))
+                    }
+                    AppendOutcome::Conflict => AppendEntriesResponse::Conflict,
+                    AppendOutcome::HigherVote(vote) => {
+                        AppendEntriesResponse::HigherVote(vote.into())
+                    }
+                })
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Rpc<BoxStream<'s, Rpc<StreamAppendResult<Types>>>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
+    {
+        let input = super::piggyback::filter(self.links.env().clock.clone(), input);
+        stream_append_sequential(self, Box::pin(input), option)
+    }
+
+    async fn vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(rpc, false, &option).await
+    }
+
+    async fn pre_vote(
+        &mut self,
+        rpc: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        self.ask_for_vote(rpc, true, &option).await
+    }
+
+    async fn full_snapshot(
+        &mut self,
+        vote: Vote,
+        snapshot: Snapshot<crate::consensus::types::LeaderId, u64, Peer, Image>,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
+        _option: RPCOption,
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let Image::Outgoing(view) = snapshot.snapshot else {
+            let why = "cannot forward a received snapshot";
+            return Err(StreamingError::Network(NetworkError::from_string(why)));
+        };
+        let send = transfer::send(
+            &self.links,
+            &self.outgoing,
+            self.member,
+            &self.address,
+            (&vote).into(),
+            view,
+        );
+        tokio::select! {
+            sent = send => match sent {
+                Ok(vote) => Ok(SnapshotResponse::new(vote.into())),
+                Err(error @ CallError::Unreachable { .. }) => {
+                    Err(StreamingError::Unreachable(Unreachable::new(&error)))
+                }
+                Err(error @ CallError::Lost { .. }) => {
+                    warn!(%error, "snapshot transfer failed");
+                    Err(StreamingError::Network(NetworkError::new(&error)))
+                }
+            },
+            closed = cancel => Err(StreamingError::Closed(closed)),
+        }
+    }
+
+    async fn transfer_leader(
+        &mut self,
+        req: TransferLeaderRequest<Types>,
+        option: RPCOption,
+    ) -> Result<TransferLeaderResponse<Types>, RPCError<Types>> {
+        let request = Request::Transfer {
+            from: WireVote::from(req.from_leader()),
+            to: *req.to_node_id(),
+            last: req.last_log_id().map(position),
+        };
+        match self
+            .call(Purpose::Control, &request, option.soft_ttl())
+            .await?
+        {
+            Response::Transfer(Ok(())) => Ok(Ok(())),
+            Response::Transfer(Err(TransferRefusal::VoteChanged { expected, actual })) => {
+                Ok(Err(TransferLeaderError::VoteChanged {
+                    expected: expected.into(),
+                    actual: actual.into(),
+                }))
+            }
+            Response::Transfer(Err(TransferRefusal::LogNotFlushed { expected, actual })) => {
+                Ok(Err(TransferLeaderError::LogNotFlushed {
+                    expected: expected.map(log_id),
+                    actual: actual.map(log_id),
+                }))
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    fn backoff(&self) -> Option<Backoff> {
+        let waits = BACKOFF.into_iter().chain(std::iter::repeat(BACKOFF_MAX));
+        Some(Backoff::new(waits.map(Duration::from_millis)))
+    }
+}

@@ -1,0 +1,433 @@
+//! The peer port. Accepts connections from members of the same cluster that address this member,
+//! and passes their requests to openraft. A malformed, oversized or slow request closes only its
+//! own connection.
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use flower_api::limits;
+use flower_api::tls::Mode;
+use flower_store::{
+    LogRecord,
+    sabotage::{Break, is_broken},
+};
+use openraft::{
+    ReadPolicy,
+    async_runtime::watch::WatchReceiver,
+    errors::RaftError,
+    raft::{
+        AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
+        VoteRequest,
+    },
+};
+use parking_lot::Mutex;
+use tokio::{io::ReadHalf, io::WriteHalf, sync::Semaphore};
+
+use crate::{
+    consensus::{
+        Raft, Timing,
+        failover::Failover,
+        members::identity::Admission,
+        snapshot::receive::Receiver,
+        storage::space::{self, Space},
+        ticks,
+        types::{WireVote, decode, encode, entry, log_id, position},
+    },
+    env::{Env, Fatal, Listener, Mono},
+    net::tls::Accepted,
+};
+
+use super::{
+    handshake::{self, HandshakeError, Hello, PROBE, Refusal, Welcome, level_of},
+    links::{CONNECT_LIMIT, Links, Stream, transit},
+    wire::{
+        Append, AppendOutcome, Purpose, Request, Response, TransferRefusal, read_frame, write_frame,
+    },
+};
+
+/// Maximum concurrent connections. Others wait in the listen backlog.
+const CONNECTIONS: usize = 256;
+/// Idle timeout for a connection. A large request gets extra time to arrive.
+const IDLE_LIMIT: Duration = Duration::from_secs(60);
+/// Minimum interval between log messages about the same refusal of the same peer.
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(30);
+/// The maximum number of distinct refusals logged per interval.
+const MAX_LOGGED_REFUSALS: usize = 64;
+/// Backoff after a failed accept, most likely for lack of file descriptors.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The server side of the peer protocol.
+#[derive(Clone)]
+pub(crate) struct Server {
+    pub(crate) env: Env,
+    pub(crate) raft: Raft,
+    pub(crate) links: Arc<Links>,
+    pub(crate) space: Space,
+    pub(crate) failover: Arc<Failover>,
+    pub(crate) receiving: Arc<tokio::sync::Mutex<()>>,
+    pub(crate) logged_refusals: Arc<LoggedRefusals>,
+}
+
+/// When each recent refusal was logged, by peer address and reason.
+pub(crate) type LoggedRefusals = Mutex<BTreeMap<(IpAddr, String), Mono>>;
+
+impl Server {
+    /// Serves the peer port, and paces Raft's timer by what arrives there.
+    pub(crate) fn start(self, listener: Box<dyn Listener>, timing: Timing) {
+        let env = self.env.clone();
+        let ticks = ticks::run(
+            env.clone(),
+            self.raft.clone(),
+            self.failover.clone(),
+            timing,
+        );
+        env.tasks.spawn("ticks", ticks);
+        env.tasks.spawn("peer port", self.run(listener));
+    }
+
+    /// Accepts until the node stops.
+    async fn run(self, mut listener: Box<dyn Listener>) -> Result<(), Fatal> {
+        let room = Arc::new(Semaphore::new(CONNECTIONS));
+        loop {
+            let Ok(place) = room.clone().acquire_owned().await else {
+                return Ok(());
+            };
+            let accepted = tokio::select! {
+                accepted = listener.accept() => accepted,
+                () = self.env.tasks.stopping() => return Ok(()),
+            };
+            match accepted {
+                Ok((stream, from)) => {
+                    let server = self.clone();
+                    self.env.tasks.spawn_brief("peer connection", async move {
+                        tokio::select! {
+                            () = server.accept(stream, from) => {}
+                            () = server.env.tasks.stopping() => {}
+                        }
+                        drop(place);
+                    });
+                }
+                Err(error) => {
+                    warn!(%error, "cannot accept a peer connection");
+                    self.env.sleep(ACCEPT_PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// Applies the TLS mode. A plaintext connection ends when TLS becomes required.
+    async fn accept(&self, stream: Stream, from: SocketAddr) {
+        let Some(tls) = self.env.net.tls() else {
+            return self.serve(stream, from).await;
+        };
+        match tls.accept(stream, true).await {
+            Ok(Accepted::Encrypted(stream)) => self.serve(stream, from).await,
+            Ok(Accepted::Plaintext(_)) if tls.mode() >= Mode::Require => {
+                self.log_refusal(
+                    from,
+                    "it connected in plaintext, but this node requires TLS",
+                );
+            }
+            Ok(Accepted::Plaintext(stream)) => tokio::select! {
+                () = self.serve(stream, from) => {}
+                () = tls.reaches(Mode::Require) => {}
+            },
+            Err(error) => self.log_refusal(from, &error.to_string()),
+        }
+    }
+
+    async fn serve(&self, mut stream: Stream, from: SocketAddr) {
+        let tokens = self.links.secrets().tokens();
+        let handshake = handshake::accept(
+            &mut stream,
+            &tokens,
+            |nonce| self.links.fill(nonce),
+            |hello| self.judge(hello),
+        );
+        let hello = match self.env.within(CONNECT_LIMIT, handshake).await {
+            Some(Ok(hello)) => hello,
+            Some(Err(HandshakeError::Refused(Refusal::Protocol { dialler: PROBE, .. }))) => return,
+            Some(Err(error)) => {
+                self.log_refusal(from, &error.to_string());
+                return;
+            }
+            None => {
+                self.log_refusal(from, "the handshake timed out");
+                return;
+            }
+        };
+        let (read, write) = tokio::io::split(stream);
+        let served = match hello.purpose {
+            Purpose::Image => self.take_image(read, write).await,
+            Purpose::Relay => super::relay::serve(&self.links, read, write).await,
+            purpose => self.answer_all(purpose, read, write).await,
+        };
+        if let Err(error) = served {
+            debug!(peer = %hello.sender, %from, purpose = ?hello.purpose, %error, "peer connection closed");
+            let garbled = error.kind() == io::ErrorKind::InvalidData;
+            if garbled && self.links.should_log(hello.sender) {
+                warn!(peer = %hello.sender, %from, %error, "invalid message from a peer; closing the connection");
+            }
+        }
+        // A busy leader sends no heartbeats and an idle one no entries, so either link may be
+        // the only one open.
+        if matches!(hello.purpose, Purpose::Append | Purpose::Heartbeat) {
+            self.failover.disconnected(hello.sender).await;
+        }
+    }
+
+    /// Logs why a peer was refused, with rate limiting.
+    fn log_refusal(&self, from: SocketAddr, why: &str) {
+        let now = self.env.clock.mono();
+        let mut logged_refusals = self.logged_refusals.lock();
+        logged_refusals.retain(|_, at| now - *at < REFUSAL_LOG_INTERVAL);
+        let key = (from.ip(), why.to_owned());
+        let news =
+            logged_refusals.len() < MAX_LOGGED_REFUSALS && !logged_refusals.contains_key(&key);
+        if news {
+            logged_refusals.insert(key, now);
+            warn!(%from, why, "rejected a peer");
+        } else {
+            debug!(%from, why, "rejected a peer");
+        }
+    }
+
+    async fn judge(&self, hello: Hello) -> Result<Welcome, Refusal> {
+        let me = self.links.me();
+        match me.judge(&hello) {
+            Admission::Accept => {}
+            Admission::Refuse(refusal) => return Err(refusal),
+            Admission::Outlived(by) => {
+                self.links.outlived(by).await;
+                return Err(Refusal::Outlived(by));
+            }
+            Admission::Adopt => {
+                let initialized = self.raft.is_initialized().await;
+                if !matches!(initialized, Ok(false)) {
+                    return Err(Refusal::State("it has data but no cluster id".into()));
+                }
+                match me.adopt(&hello.cluster, hello.recovery).await {
+                    Ok(true) => {}
+                    Ok(false) => {
+                        return Err(Refusal::State("it has just joined another cluster".into()));
+                    }
+                    Err(error) => {
+                        let why = format!("cannot save the cluster id: {error}");
+                        self.env.tasks.fail(Fatal::new(why.clone()));
+                        return Err(Refusal::State(why));
+                    }
+                }
+            }
+        }
+        if hello.protocol < self.links.protocol() {
+            return Err(Refusal::Protocol {
+                sender: Some(hello.sender),
+                dialler: hello.protocol,
+                acceptor: self.links.protocol(),
+            });
+        }
+        let raised = self.links.raise_feature_level(level_of(hello.protocol));
+        raised.await.map_err(Refusal::State)?;
+        self.links
+            .learn_client_address(hello.sender, hello.client_address);
+        Ok(Welcome {
+            client_address: me.client_address.clone(),
+        })
+    }
+
+    async fn take_image(
+        &self,
+        mut read: ReadHalf<Stream>,
+        mut write: WriteHalf<Stream>,
+    ) -> io::Result<()> {
+        let receiver = Receiver {
+            env: self.env.clone(),
+            raft: self.raft.clone(),
+            one: self.receiving.clone(),
+        };
+        receiver.run(&mut read, &mut write).await
+    }
+
+    async fn answer_all(
+        &self,
+        purpose: Purpose,
+        read: ReadHalf<Stream>,
+        mut write: WriteHalf<Stream>,
+    ) -> io::Result<()> {
+        let mut read = tokio::io::BufReader::new(read);
+        let max = purpose.max_frame();
+        let limit = IDLE_LIMIT + transit(max);
+        loop {
+            let frame = self.env.within(limit, read_frame(&mut read, max)).await;
+            let Some(Some((number, body))) = frame.transpose()? else {
+                return Ok(());
+            };
+            let request: Request = decode(&body)?;
+            drop(body);
+            let response = self.answer(request).await?;
+            write_frame(&mut write, number, &encode(&response)).await?;
+        }
+    }
+
+    async fn answer(&self, request: Request) -> io::Result<Response> {
+        let answer = match request {
+            Request::Append(append) => return self.append(append).await,
+            Request::Vote {
+                pre,
+                vote,
+                last,
+                transfer,
+            } => {
+                if pre && let Some(vote) = self.failover.renewed_lease() {
+                    return Ok(Response::Vote {
+                        vote,
+                        granted: false,
+                        last: None,
+                    });
+                }
+                let mut request = VoteRequest::new(vote.into(), last.map(log_id));
+                request.leadership_transfer = transfer;
+                let voted = if pre {
+                    self.raft.pre_vote(request).await
+                } else {
+                    self.raft.vote(request).await
+                };
+                voted.map(|v| Response::Vote {
+                    vote: WireVote::from(&v.vote),
+                    granted: v.vote_granted,
+                    last: v.last_log_id.as_ref().map(position),
+                })
+            }
+            Request::Transfer { from, to, last } => {
+                let request = TransferLeaderRequest::new(from.into(), to, last.map(log_id));
+                let taken = self.raft.handle_transfer_leader(request).await;
+                taken
+                    .map(|taken| Response::Transfer(taken.map_err(refusal)))
+                    .map_err(RaftError::Fatal)
+            }
+            Request::Fence => return Ok(self.fence().await),
+            Request::Clock => return Ok(Response::Clock(self.env.clock.wall_ms())),
+        };
+        Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
+    }
+
+    /// Handles an append or heartbeat.
+    async fn append(&self, append: Append) -> io::Result<Response> {
+        let decoded = append.records.iter().map(|bytes| {
+            LogRecord::decode(bytes).map_err(|e| io::Error::new(io::ErrorKind::InvalidData, e))
+        });
+        let mut records = decoded.collect::<io::Result<Vec<_>>>()?;
+        let mut committed = append.committed;
+        let mut part = None;
+        match self.takes(&records).await {
+            Err(why) => return Ok(Response::Failed(why)),
+            Ok(taken) if taken < records.len() => {
+                records.truncate(taken);
+                part = records.last().map(|record| record.position);
+                committed = committed.min(part);
+            }
+            Ok(_) => {}
+        }
+        let entries = records.into_iter().map(entry);
+        let request = AppendEntriesRequest {
+            vote: append.vote.into(),
+            prev_log_id: append.previous.map(log_id),
+            entries: entries.collect::<io::Result<_>>()?,
+            leader_commit: committed.map(log_id),
+        };
+        let low_space = self.space.is_low();
+        let taken = self.raft.append_entries(request).await;
+        // This member acknowledged more to this leader than its log now holds, so its other
+        // promises may be lost too.
+        if let Some(had) = append.acknowledged
+            && matches!(taken, Ok(AppendEntriesResponse::Conflict))
+            && append
+                .previous
+                .is_some_and(|previous| previous.index <= had.index)
+        {
+            return Ok(Response::Failed(self.links.went_back(had).await));
+        }
+        if taken.as_ref().is_ok_and(is_taken) {
+            self.failover.heard(append.vote);
+        }
+        if let Some(word) = &append.word
+            && taken.as_ref().is_ok_and(is_taken)
+        {
+            self.links.contacts().hear(word);
+        }
+        let answer = taken.map(|taken| Response::Append {
+            answer: match append_answer(taken) {
+                AppendOutcome::Success if part.is_some() => AppendOutcome::Partial(part),
+                answer => answer,
+            },
+            low_space,
+            mark: self.links.contacts().mark(),
+        });
+        Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
+    }
+
+    /// How many of the leader's entries fit on the disk. Entries already in the log cost nothing;
+    /// every new leader starts by resending some.
+    async fn takes(&self, records: &[LogRecord]) -> Result<usize, String> {
+        if records.is_empty() || !self.space.is_low() {
+            return Ok(records.len());
+        }
+        let last = self.raft.metrics().borrow_watched().last_log_index;
+        let costs = records.iter().map(|record| {
+            let known = last.is_some_and(|last| record.position.index <= last);
+            if known { 0 } else { space::cost(record) }
+        });
+        self.space
+            .takes(&self.env, &costs.collect::<Vec<_>>())
+            .await
+    }
+
+    async fn fence(&self) -> Response {
+        if is_broken(Break::FenceBeforeCommit)
+            && let Some(fence) = crate::consensus::fence::unasked(&self.raft)
+        {
+            return Response::Fence(fence.index);
+        }
+        match self.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
+            Ok(linearizer) => Response::Fence(linearizer.read_log_id().index()),
+            Err(error) => Response::Failed(error.to_string()),
+        }
+    }
+}
+
+/// Whether this node accepted the sender as its leader.
+fn is_taken(response: &AppendEntriesResponse<crate::consensus::types::Types>) -> bool {
+    !matches!(response, AppendEntriesResponse::HigherVote(_))
+}
+
+fn append_answer(response: AppendEntriesResponse<crate::consensus::types::Types>) -> AppendOutcome {
+    match response {
+        AppendEntriesResponse::Success => AppendOutcome::Success,
+        AppendEntriesResponse::PartialSuccess(upto) => {
+            AppendOutcome::Partial(upto.as_ref().map(position))
+        }
+        AppendEntriesResponse::Conflict => AppendOutcome::Conflict,
+        AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote(WireVote::from(&vote)),
+    }
+}
+
+fn refusal(error: TransferLeaderError<crate::consensus::types::Types>) -> TransferRefusal {
+    match error {
+        TransferLeaderError::VoteChanged { expected, actual } => TransferRefusal::VoteChanged {
+            expected: WireVote::from(&expected),
+            actual: WireVote::from(&actual),
+        },
+        TransferLeaderError::LogNotFlushed { expected, actual } => TransferRefusal::LogNotFlushed {
+            expected: expected.as_ref().map(position),
+            actual: actual.as_ref().map(position),
+        },
+    }
+}
+
+/// The largest peer message must fit a frame's 32-bit length.
+const _: () = assert!(limits::PEER_MESSAGE_BYTES < u32::MAX as u64);

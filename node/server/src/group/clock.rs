@@ -1,0 +1,110 @@
+//! Reports the group's time, and moves it back on request.
+
+use flower_api::{
+    admin::code,
+    clock::{ClockRequest, ClockStatus},
+    jobs::Kind,
+    wire::{Problem, ReadClass},
+};
+use flower_engine::{
+    View, ViewError,
+    jobs::{Declarations, Due},
+    key::meta,
+    partition::{
+        Command, Partition,
+        catalog::{List, Tenancy},
+    },
+    sequencer,
+};
+use futures::{StreamExt, stream};
+
+use super::service::Service;
+use crate::{consensus::MAX_SKEW_MS, env::Mono, partition::write::prepare};
+
+/// Cron schedules that are rescheduled at once.
+const CONCURRENT_SCHEDULES: usize = 16;
+
+impl Service {
+    /// Leader only.
+    pub(crate) async fn clock(
+        &self,
+        call: ClockRequest,
+        deadline: Mono,
+    ) -> Result<ClockStatus, Box<Problem>> {
+        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
+        let before_ms = self.stored(prepare::number(&*view, meta::STAMP))?;
+        drop(view);
+        let skew_ms = self.consensus.clock_skew_ms();
+        if call.reset {
+            if let Some(skew_ms) = skew_ms.filter(|skew_ms| *skew_ms > MAX_SKEW_MS) {
+                let why = format!(
+                    "the leader's clock is {} s from those of a majority; correct the clocks, and \
+                     retry after 15 s",
+                    skew_ms / 1_000
+                );
+                return Err(Box::new(Problem::new(
+                    409,
+                    code::UNSAFE,
+                    "Reset refused",
+                    why,
+                )));
+            }
+            self.reset_clock(deadline).await?;
+        }
+        let last_commit_ms = self.stored(prepare::number(&*self.consensus.view(), meta::STAMP))?;
+        let moved_back_ms = before_ms.saturating_sub(last_commit_ms);
+        if moved_back_ms > 0 {
+            warn!(moved_back_ms, "moved the commit timestamps back");
+        }
+        Ok(ClockStatus {
+            now_ms: self.env.clock.wall_ms(),
+            last_commit_ms,
+            skew_ms,
+            moved_back_ms,
+        })
+    }
+
+    async fn reset_clock(&self, deadline: Mono) -> Result<(), Box<Problem>> {
+        let reset = sequencer::Command::Partitions(Command::ResetClock.into());
+        self.router.lead(reset, deadline).await?;
+        let schedules = self.stored(rescheduling(&*self.consensus.view()))?;
+        let mut results = stream::iter(schedules)
+            .map(|work| self.router.lead(work, deadline))
+            .buffer_unordered(CONCURRENT_SCHEDULES);
+        while let Some(result) = results.next().await {
+            result?;
+        }
+        Ok(())
+    }
+
+    /// How far the latest commit timestamp is ahead of this node's clock.
+    pub(crate) fn commit_lead_ms(&self, view: &dyn View) -> Option<u64> {
+        let stamp_ms = prepare::number(view, meta::STAMP).ok()?;
+        Some(stamp_ms.saturating_sub(self.env.clock.wall_ms()))
+    }
+}
+
+/// For each cron schedule of the group, the command that recomputes its next run if that was
+/// computed in the future.
+fn rescheduling(view: &dyn View) -> Result<Vec<sequencer::Command>, ViewError> {
+    let mut named = List::Tenancies.page::<Tenancy>(view, "", usize::MAX)?;
+    named.retain(|(_, tenancy)| tenancy.state.serves());
+    let named = named.into_iter().map(|(partition, _)| partition);
+    let (mut declarations, mut commands) = (Declarations::default(), Vec::new());
+    for partition in named.chain([Partition::ROOT]) {
+        let Some(deployment) = declarations.get(&partition.within(view))? else {
+            continue;
+        };
+        for (name, job) in &deployment.manifest.jobs {
+            if job.kind == Kind::Cron {
+                let due = Due {
+                    at: 0,
+                    id: String::new(),
+                    name: name.clone(),
+                };
+                commands.push(sequencer::Command::Fire(due).within(&partition));
+            }
+        }
+    }
+    Ok(commands)
+}

@@ -1,0 +1,198 @@
+//! Streams an export. A task encodes one view in pages on the snapshot thread, at the pace of the
+//! client. The engine defines the lines.
+
+use std::{io, time::Duration};
+
+use bytes::Bytes;
+use flower_api::{
+    export::{GivenUp, Line},
+    wire::{Problem, ReadClass, code},
+};
+use flower_engine::{
+    ViewError,
+    export::{Exporter, Source},
+};
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
+
+use crate::env::{Env, Fatal, LaneId, Mono};
+
+use super::service::Service;
+
+/// The approximate size of a page.
+const PAGE_BYTES: usize = 64 << 10;
+/// The largest chunk sent at once. It exceeds a page with the largest row.
+const PIECE_BYTES: usize = 1 << 20;
+/// Channel capacity: the pages prepared in advance, plus the final line.
+const AHEAD: usize = 3;
+
+/// The pages of an export. A stream without the `end` line is truncated, and a final `givenUp` line
+/// gives the reason.
+pub type Pages = ReceiverStream<io::Result<Bytes>>;
+
+impl Service {
+    /// Exports a view that satisfies `class`. The view is held until the last page is read, unless
+    /// disk space runs low or the client stalls.
+    ///
+    /// # Errors
+    /// Those of a read of the same class; `overloaded` while this node runs another export.
+    pub async fn export(
+        &self,
+        cells: bool,
+        class: ReadClass,
+        deadline: Mono,
+    ) -> Result<Pages, Box<Problem>> {
+        let turn = self.exporting.clone().try_acquire_owned();
+        let turn = turn.map_err(|_| Box::new(busy()))?;
+        let hold = self.consensus.hold();
+        let (view, revision) = self.partition_view(class, deadline).await?;
+        let identity = self.identity();
+        let source = Source {
+            cluster: identity.cluster,
+            group: identity.group,
+            program: identity.version,
+            revision,
+            cells,
+        };
+        info!(revision = %source.revision, cells, "export started");
+        let exporter = Exporter::new(view, source);
+        let (give, pages) = mpsc::channel(AHEAD);
+        let stall = Duration::from_millis(self.settings.watches.stall_ms);
+        let making = make(self.env.clone(), exporter, give, stall, hold.ended());
+        self.env.tasks.spawn_brief("export", async move {
+            making.await;
+            drop(turn);
+        });
+        Ok(ReceiverStream::new(pages))
+    }
+}
+
+/// Sends the pages. If the view must be released early, as when `no_room` resolves, sends a final
+/// line with the reason.
+async fn make(
+    env: Env,
+    exporter: Exporter,
+    give: mpsc::Sender<io::Result<Bytes>>,
+    stall: Duration,
+    no_room: impl Future<Output = String>,
+) {
+    // Reserve a slot for the final line, so that it fits even if the client stalls.
+    let Ok(last) = give.clone().reserve_owned().await else {
+        return;
+    };
+    let ended = tokio::select! {
+        biased;
+        () = env.tasks.stopping() => return,
+        why = no_room => Err(why),
+        ended = hand_out(&env, exporter, give, stall) => ended,
+    };
+    if let Err(why) = ended {
+        warn!(why, "export aborted");
+        last.send(Ok(given_up(why)));
+    }
+}
+
+async fn hand_out(
+    env: &Env,
+    mut exporter: Exporter,
+    give: mpsc::Sender<io::Result<Bytes>>,
+    stall: Duration,
+) -> Result<(), String> {
+    loop {
+        let work = move || {
+            let page = exporter.page(PAGE_BYTES);
+            (exporter, page)
+        };
+        let page: Result<Option<Bytes>, ViewError>;
+        (exporter, page) = env
+            .run_on(LaneId::Image, work)
+            .await
+            .map_err(|gone| gone.to_string())?;
+        let page = match page {
+            Ok(Some(page)) if page.is_empty() => continue,
+            Ok(Some(page)) => page,
+            Ok(None) => return Ok(()),
+            Err(error) => {
+                env.tasks.fail(Fatal::new(error.to_string()));
+                return Err(error.to_string());
+            }
+        };
+        // The first page holds the whole bundle, which a slow client needs long for, so each chunk
+        // gets the full timeout. Other pages fit in one chunk, so they are cut only at line ends.
+        let mut left = page;
+        while !left.is_empty() {
+            let piece = left.split_to(left.len().min(PIECE_BYTES));
+            match env.within(stall, give.send(Ok(piece))).await {
+                Some(Ok(())) => {}
+                Some(Err(_)) => {
+                    info!("export aborted: the client disconnected");
+                    return Ok(());
+                }
+                None => {
+                    return Err(format!(
+                        "the client read nothing for {stall:?} [setting: FLOWER_CLIENT_STALL_MS]"
+                    ));
+                }
+            }
+        }
+    }
+}
+
+fn given_up(why: String) -> Bytes {
+    let line = Line::GivenUp(GivenUp { why });
+    let mut line = serde_json::to_vec(&line).unwrap_or_default();
+    line.push(b'\n');
+    line.into()
+}
+
+fn busy() -> Problem {
+    Problem::new(
+        429,
+        code::OVERLOADED,
+        "Overloaded",
+        "another export is in progress on this node; wait for it or use another node",
+    )
+    .retryable()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use flower_engine::view::MemoryView;
+    use flower_store::SimDisk;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_stalled_client_or_low_disk_aborts_an_export_with_a_reason() {
+        let env = Env::real(Arc::new(SimDisk::new(1))).unwrap();
+        for (full, expected) in [(false, "the client read nothing"), (true, "no room")] {
+            let source = Source {
+                cluster: None,
+                group: flower_api::GroupId(0),
+                program: String::new(),
+                revision: flower_api::Revision(0),
+                cells: false,
+            };
+            let exporter = Exporter::new(Arc::new(MemoryView::default()), source);
+            let no_room = async move {
+                match full {
+                    true => "no room".to_owned(),
+                    false => std::future::pending().await,
+                }
+            };
+            // Capacity for only the first of two pages.
+            let (give, mut pages) = mpsc::channel(2);
+            let stall = Duration::from_millis(20);
+            make(env.clone(), exporter, give, stall, no_room).await;
+            let mut last = Bytes::new();
+            while let Some(page) = pages.recv().await {
+                last = page.unwrap();
+            }
+            let last = String::from_utf8_lossy(&last);
+            assert!(last.starts_with("{\"givenUp\""), "{last}");
+            assert!(last.contains(expected), "{last}");
+        }
+    }
+}

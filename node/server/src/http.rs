@@ -1,0 +1,294 @@
+//! The HTTP front end: one port for clients, and one for administration, health checks and metrics.
+//! Both serve HTTP/1.1 and h2c. Connections, headers, streams and timeouts are limited, and
+//! connections are drained at shutdown.
+
+mod access;
+mod admin;
+mod args;
+pub mod auth;
+mod backup;
+mod batch;
+mod body;
+mod callers;
+mod calls;
+mod capacity;
+mod connection_table;
+mod console;
+mod cors;
+mod explain;
+mod exports;
+mod fork;
+mod head_timer;
+mod health;
+mod hop;
+mod jobs;
+mod mutation;
+mod names;
+mod pages;
+mod partitions;
+mod plaintext;
+mod problem;
+mod proxy;
+mod query;
+mod server;
+mod staging;
+mod unread;
+mod watch;
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use arc_swap::{ArcSwap, ArcSwapOption};
+use axum::Router;
+use flower_api::{report::Identity, wire::Problem};
+use http::{HeaderMap, request::Parts};
+use rand::{RngCore, rngs::StdRng};
+
+use auth::{Api, Subject, Tokens};
+
+use crate::{
+    consensus::Copied,
+    env::{Env, Fatal, Mono},
+    group::service::{ServeSettings, Service},
+    metrics::Metrics,
+};
+
+pub use health::{Lag, Verdict};
+use server::Connections;
+
+/// The node's startup stage, which determines the requests that it can serve.
+pub enum Stage {
+    /// The data directory is being opened.
+    Opening,
+    /// The data is unreadable. The node reports only its former identity and the reason.
+    Broken(Box<Identity>),
+    /// The node is serving.
+    Running(Box<Service>),
+}
+
+/// Both HTTP ports, which are served from before the data is opened until shutdown. Cheap to clone.
+#[derive(Clone)]
+pub struct Front(Arc<Inner>);
+
+struct Inner {
+    env: Env,
+    tokens: Arc<Tokens>,
+    callers: callers::Callers,
+    metrics: Arc<Metrics>,
+    settings: ServeSettings,
+    stage: ArcSwap<Stage>,
+    /// The service of `Stage::Running`, which is too large to clone for every call.
+    service: ArcSwapOption<Service>,
+    copied: OnceLock<Arc<Copied>>,
+    verdict: ArcSwap<Verdict>,
+    lag_seconds: parking_lot::Mutex<Option<f64>>,
+    leaving: AtomicBool,
+    stopped: tokio::sync::Mutex<bool>,
+    ids: parking_lot::Mutex<StdRng>,
+    connections: Connections,
+    bodies: body::Budget,
+}
+
+impl Front {
+    /// Creates the front end in [`Stage::Opening`].
+    pub fn new(
+        env: &Env,
+        tokens: Arc<Tokens>,
+        metrics: Arc<Metrics>,
+        settings: ServeSettings,
+    ) -> Self {
+        let connections = Connections::new(env, &settings);
+        let bodies = body::Budget::new(settings.limits.args_bytes);
+        let front = Self(Arc::new(Inner {
+            env: env.clone(),
+            callers: callers::Callers::start(env, &settings.users, &tokens),
+            tokens,
+            metrics,
+            settings,
+            stage: ArcSwap::from_pointee(Stage::Opening),
+            service: ArcSwapOption::empty(),
+            copied: OnceLock::new(),
+            verdict: ArcSwap::from_pointee(Verdict::NotReady("opening its data".into())),
+            lag_seconds: parking_lot::Mutex::new(None),
+            leaving: AtomicBool::new(false),
+            stopped: tokio::sync::Mutex::new(false),
+            ids: parking_lot::Mutex::new(env.seeds.child("request ids").rng()),
+            connections,
+            bodies,
+        }));
+        let judged = front.clone();
+        env.tasks
+            .spawn("readiness", async move { judged.judge_readiness().await });
+        front
+    }
+
+    /// Opens a port and returns its address.
+    ///
+    /// # Errors
+    /// When the port is taken.
+    pub async fn listen(&self, api: Api, at: SocketAddr) -> Result<SocketAddr, Fatal> {
+        let (router, setting) = match api {
+            Api::Client => (calls::router(self.clone()), "FLOWER_CLIENT_PORT"),
+            Api::Admin => (admin::router(self.clone()), "FLOWER_ADMIN_PORT"),
+        };
+        let opened = self.0.env.net.listen(at).await;
+        let listener = opened
+            .map_err(|e| Fatal::new(format!("cannot listen on {at}: {e} [setting: {setting}]")))?;
+        let bound = listener.local_addr().map_err(|e| {
+            Fatal::new(format!(
+                "cannot get the local address of listener {at}: {e}"
+            ))
+        })?;
+        let handler = self.handler(router, api, bound);
+        self.0
+            .connections
+            .serve(&self.0.env, api, listener, handler);
+        Ok(bound)
+    }
+
+    fn handler(&self, router: Router, api: Api, bound: SocketAddr) -> server::Handler {
+        // Without tokens, the Host and Origin headers keep foreign web pages out.
+        let gate = self.0.tokens.are_off().then(|| pages::Gate {
+            api,
+            origins: self.0.settings.cors.clone(),
+            loopback: bound.ip().to_canonical().is_loopback(),
+        });
+        let plain = api == Api::Client && self.0.settings.cors.is_none();
+        let front = self.clone();
+        let admin_calls = (api == Api::Admin).then(|| calls::routes(self.clone()));
+        Arc::new(move |mut request, peer| {
+            let plaintext = request.extensions().get::<plaintext::Plaintext>();
+            if let Some(problem) = plaintext.and_then(|p| p.refusal(request.uri().path())) {
+                let id = front.request_id(&request.into_parts().0);
+                return Box::pin(std::future::ready(problem::respond(problem, &id)));
+            }
+            if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.judge(&request)) {
+                let id = front.request_id(&request.into_parts().0);
+                return Box::pin(std::future::ready(problem::respond(*problem, &id)));
+            }
+            match &admin_calls {
+                Some(routes) if callers::rewrite_admin_call(&mut request) => {
+                    return calls::dispatch(None, routes, request);
+                }
+                Some(_) => {}
+                None => front.note_source(&mut request, peer),
+            }
+            calls::dispatch(plain.then_some(&front), &router, request)
+        })
+    }
+
+    /// Starts serving, once the data is open.
+    pub fn run(&self, service: Service) {
+        service.groups.tokens.get_or_init(|| self.0.tokens.clone());
+        self.0.service.store(Some(Arc::new(service.clone())));
+        self.0
+            .stage
+            .store(Arc::new(Stage::Running(Box::new(service))));
+    }
+
+    /// Reports from now on that the data is unreadable.
+    pub fn break_down(&self, identity: Identity) {
+        self.0.service.store(None);
+        self.0
+            .stage
+            .store(Arc::new(Stage::Broken(Box::new(identity))));
+    }
+
+    /// Prepares for shutdown: transfers leadership, reports not ready, and waits for readiness
+    /// checks to notice. Calls are served meanwhile. Later invocations return immediately.
+    pub async fn prepare_stop(&self) {
+        let mut stopped = self.0.stopped.lock().await;
+        if *stopped {
+            return;
+        }
+        if let Some(service) = self.running() {
+            // If all nodes are stopping, no successor will archive the last writes.
+            service.backups.flush().await;
+            match service.consensus.hand_over().await {
+                Ok(Some(member)) => info!(%member, "leadership transferred"),
+                Ok(None) => {}
+                // The others will elect a leader anyway, only more slowly.
+                Err(problem) => warn!(%problem, "leadership transfer failed"),
+            }
+        }
+        self.0.leaving.store(true, Ordering::Relaxed);
+        self.judge_now(&mut health::Lag::default());
+        self.0.env.sleep(self.0.settings.stop_grace).await;
+        *stopped = true;
+    }
+
+    /// Stops accepting connections and drains the open ones, for at most `limit`.
+    pub async fn close(&self, limit: Duration) {
+        if let Some(service) = self.running() {
+            // An open stream would keep its connection.
+            service.watches.end();
+        }
+        self.0.connections.close(&self.0.env, limit).await;
+    }
+
+    fn running(&self) -> Option<Service> {
+        match &**self.0.stage.load() {
+            Stage::Running(service) => Some((**service).clone()),
+            _ => None,
+        }
+    }
+
+    /// The service, or why there is none.
+    fn service(&self) -> Result<Service, Box<Problem>> {
+        match &**self.0.stage.load() {
+            Stage::Running(service) => Ok((**service).clone()),
+            Stage::Opening => Err(problem::not_ready(
+                "this node is opening its data; retry shortly or use another node",
+            )),
+            Stage::Broken(identity) => Err(problem::not_ready(format!(
+                "this node cannot use its data: {}",
+                identity.broken.as_deref().unwrap_or("unknown")
+            ))),
+        }
+    }
+
+    fn authenticate(&self, api: Api, headers: &HeaderMap) -> Result<Subject, Box<Problem>> {
+        let given = problem::only(headers, &http::header::AUTHORIZATION)?;
+        let given = given.map(http::HeaderValue::as_bytes);
+        self.0.tokens.authenticate(api, given).map_err(|why| {
+            Box::new(Problem::new(
+                401,
+                flower_api::wire::code::UNAUTHENTICATED,
+                "Unauthenticated",
+                why.to_string(),
+            ))
+        })
+    }
+
+    /// The request's own id if it is valid, and otherwise a new one.
+    fn request_id(&self, parts: &Parts) -> Arc<str> {
+        let given = parts.headers.get(names::REQUEST_ID);
+        let good = given.and_then(|id| id.to_str().ok()).filter(|id| {
+            let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.:".contains(&b);
+            (1..=64).contains(&id.len()) && id.bytes().all(plain)
+        });
+        good.map_or_else(|| self.mint_id(), Arc::from)
+    }
+
+    /// Generates a UUIDv7.
+    fn mint_id(&self) -> Arc<str> {
+        let mut random = [0; 10];
+        self.0.ids.lock().fill_bytes(&mut random);
+        let wall_ms = self.0.env.clock.wall_ms();
+        let id = uuid::Builder::from_unix_timestamp_millis(wall_ms, &random).into_uuid();
+        Arc::from(
+            &*id.hyphenated()
+                .encode_lower(&mut uuid::Uuid::encode_buffer()),
+        )
+    }
+
+    fn deadline(&self) -> Mono {
+        self.0.env.clock.mono() + self.0.settings.deadline
+    }
+}

@@ -1,0 +1,453 @@
+//! The admin API, health checks and metrics.
+//!
+//! Every request that changes something has two preconditions (its "fence"): the FlowerCluster that
+//! it acts for, which the sequencer stores, and the configuration that it was planned against,
+//! which consensus checks.
+
+use std::time::Duration;
+
+use axum::{
+    Router,
+    body::Body,
+    extract::{Request, State},
+    middleware::from_fn_with_state,
+    response::Response,
+    routing::{get, post},
+};
+use flower_api::{
+    admin::{AddLearner, Bootstrap, Deploy, Done, Fence, OfMember, Recover, path},
+    backup,
+    partitions::path::{GROUPS, scoped},
+    report::Report,
+    wire::{Problem, code, header},
+};
+use flower_engine::sequencer::Mark;
+use http::{HeaderValue, StatusCode, header as standard};
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{
+    Front, Stage, Verdict,
+    auth::Api,
+    body::{self, Bound},
+    capacity, explain, exports, fork, jobs, partitions,
+    problem::{method_not_allowed, not_found, respond, set},
+};
+use crate::{cluster::rpc, env::Mono, group::service::Service, partition::write::route::Origin};
+
+/// The size limit for bodies without a bundle.
+pub(super) const BODY: Bound = Bound {
+    what: "the request body",
+    bytes: 64 * 1024,
+    setting: "",
+};
+/// The factor by which JSON escaping may enlarge a bundle.
+pub(super) const ESCAPED: u64 = 2;
+/// The time limit of an admin call. It covers a leadership transfer and its waits.
+pub(super) const LIMIT: Duration = Duration::from_secs(30);
+
+/// The routes of the admin port.
+pub(super) fn router(front: Front) -> Router {
+    Router::new()
+        .route("/livez", get(livez))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+        .route(path::IDENTITY, get(identity))
+        .route(path::REPORT, get(report))
+        .route(path::BOOTSTRAP, post(bootstrap))
+        .route(path::ADD_LEARNER, post(add_learner))
+        .route(path::PROMOTE, post(promote))
+        .route(path::REMOVE, post(remove))
+        .route(path::TRANSFER, post(transfer))
+        .route(path::FORMED, post(formed))
+        .route(path::RELEASE_APP, post(release_app))
+        .route(path::CHECKPOINT, post(checkpoint))
+        .route(path::RECOVERY, get(recovery))
+        .route(path::RECOVER, post(recover))
+        .route(path::CATCH_UP, post(capacity::catch_up))
+        .route(path::COMPACT, post(capacity::compact))
+        .route(path::TUNE, post(capacity::tune))
+        .route(path::FORK, post(fork::fork))
+        .route(path::PREPARE_STOP, post(prepare_stop))
+        .merge(super::backup::routes())
+        .merge(super::console::routes())
+        .merge(partitions::routes())
+        .merge(routed(&front))
+        .fallback(nothing)
+        .method_not_allowed_fallback(wrong_method)
+        .with_state(front)
+}
+
+/// The routes that the group of a partition serves; that of `_` unless the path names another.
+fn routed(front: &Front) -> Router<Front> {
+    let mut router = super::staging::routes()
+        .route(path::DEPLOY, post(deploy))
+        .route(GROUPS, post(partitions::set_groups))
+        .route(backup::path::ACCEPT_LOSS, post(partitions::accept_loss));
+    for (path, handler) in [
+        (path::DEPLOYMENT, get(deployment)),
+        (path::EXPLAIN_CELL, post(explain::cell)),
+        (path::EXPLAIN_QUERY, post(explain::query)),
+        (path::EXPORT, get(exports::export)),
+        (path::IMPORT, post(exports::import)),
+        (path::JOBS, get(jobs::summaries)),
+        (path::JOBS_LIST, post(jobs::list)),
+        (path::JOBS_CANCEL, post(jobs::cancel)),
+        (path::JOBS_RETRY, post(jobs::retry)),
+    ] {
+        router = router
+            .route(&scoped("{partition}", path), handler.clone())
+            .route(path, handler);
+    }
+    router.route_layer(from_fn_with_state(front.clone(), partitions::route))
+}
+
+async fn nothing(State(front): State<Front>, request: Request) -> Response {
+    let (parts, _) = request.into_parts();
+    let here = "this is the admin port; use the client port (7700 by default)";
+    let problem = not_found(parts.uri.path(), "/v1/p/", here);
+    respond(problem, &front.request_id(&parts))
+}
+
+async fn wrong_method(State(front): State<Front>, request: Request) -> Response {
+    let (parts, _) = request.into_parts();
+    let problem = method_not_allowed(&parts.method, parts.uri.path());
+    respond(problem, &front.request_id(&parts))
+}
+
+/// A one-line plain text response.
+fn text(status: StatusCode, line: impl Into<String>) -> Response {
+    let mut response = Response::new(Body::from(line.into() + "\n"));
+    *response.status_mut() = status;
+    let kind = HeaderValue::from_static("text/plain; charset=utf-8");
+    response.headers_mut().insert(standard::CONTENT_TYPE, kind);
+    response
+}
+
+async fn livez(State(front): State<Front>) -> Response {
+    match front.is_alive().await {
+        Ok(()) => text(StatusCode::OK, "alive"),
+        Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
+    }
+}
+
+async fn readyz(State(front): State<Front>) -> Response {
+    match front.verdict() {
+        Verdict::Ready => text(StatusCode::OK, "ready"),
+        Verdict::NotReady(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
+    }
+}
+
+async fn metrics(State(front): State<Front>) -> Response {
+    let Some(service) = front.running() else {
+        return text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the node is still starting",
+        );
+    };
+    let view = service.consensus.counted_view().await;
+    match service.report_at(&view, front.verdict().reason()) {
+        Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
+        Ok(report) => {
+            let mut observed = service.observed_at(&view);
+            let clocks = crate::metrics::Clocks {
+                skew_ms: service.consensus.clock_skew_ms(),
+                commit_lead_ms: service.commit_lead_ms(&*view),
+            };
+            drop(view);
+            if let Err(error) = service.add_partition_jobs(&mut observed.jobs).await {
+                return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+            }
+            observed.apply_lag_seconds = *front.0.lag_seconds.lock();
+            let mut response = text(StatusCode::OK, "");
+            let exposition = front.0.metrics.exposition_with(&report, &observed, clocks);
+            #[cfg(feature = "count-allocations")]
+            let exposition = exposition + &crate::host::allocations::metric();
+            *response.body_mut() = Body::from(exposition);
+            let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+            response.headers_mut().insert(standard::CONTENT_TYPE, kind);
+            response
+        }
+    }
+}
+
+/// Runs an admin handler with the common steps: request id, authentication, body and logging.
+pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Problem>>> + Send>(
+    front: Front,
+    request: Request,
+    bound: Bound,
+    run: impl FnOnce(Front, bytes::Bytes, Mono) -> R + Send,
+) -> Response {
+    let (parts, body) = request.into_parts();
+    let id = front.request_id(&parts);
+    let deadline = front.0.env.clock.mono() + LIMIT;
+    let changes = parts.method != http::Method::GET;
+    let result = async {
+        front.authenticate(Api::Admin, &parts.headers)?;
+        let body = body::read(&front.0.env, body, bound, deadline).await?;
+        run(front.clone(), body, deadline).await
+    }
+    .await;
+    let call = parts.uri.path();
+    match result {
+        Ok(value) => {
+            if changes && call != rpc::PATH {
+                info!(request_id = %id, call, "done");
+            }
+            let body = serde_json::to_vec(&value).unwrap_or_default();
+            let mut response = Response::new(Body::from(body));
+            let headers = response.headers_mut();
+            let kind = HeaderValue::from_static("application/json");
+            headers.insert(standard::CONTENT_TYPE, kind);
+            set(headers, header::REQUEST_ID, &id);
+            response
+        }
+        Err(problem) => {
+            let (code, detail) = (&problem.code, &problem.detail);
+            // Groups retry their requests and log the final failure themselves.
+            if call != rpc::PATH || !problem.retryable {
+                warn!(request_id = %id, call, code, detail, "refused");
+            }
+            respond(*problem, &id)
+        }
+    }
+}
+
+async fn identity(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        match &**front.0.stage.load() {
+            Stage::Broken(identity) => Ok((**identity).clone()),
+            Stage::Running(service) => Ok(service.identity()),
+            Stage::Opening => Err(super::problem::not_ready("this node is opening its data")),
+        }
+    })
+    .await
+}
+
+async fn report(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        // The operator needs this report to replace a member whose data is lost.
+        if let Stage::Broken(identity) = &**front.0.stage.load() {
+            let why = front.verdict().reason().unwrap_or_default();
+            return Ok(Report {
+                backup: Some(backup::BackupStatus::default()),
+                tls: front.0.env.net.tls().map(|tls| tls.status()),
+                ..Report::bare((**identity).clone(), why)
+            });
+        }
+        let service = front.service()?;
+        service
+            .status(front.verdict().reason())
+            .await
+            .map_err(|fatal| Box::new(internal(fatal.to_string())))
+    })
+    .await
+}
+
+/// Parses the body, checks the FlowerCluster precondition, then runs a consensus operation.
+async fn fenced<C: DeserializeOwned + Send, R>(
+    front: Front,
+    request: Request,
+    fence: impl Fn(&C) -> &Fence + Send,
+    run: impl FnOnce(Service, C) -> R + Send,
+) -> Response
+where
+    R: Future<Output = Result<Done, Box<Problem>>> + Send,
+{
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let call: C = body::json(&bytes)?;
+        let service = front.service()?;
+        service.act_for(fence(&call), deadline).await?;
+        run(service, call).await
+    })
+    .await
+}
+
+async fn add_learner(State(front): State<Front>, request: Request) -> Response {
+    fenced(
+        front,
+        request,
+        |c: &AddLearner| &c.fence,
+        |service, call| async move {
+            service
+                .consensus
+                .add_learner(&call)
+                .await
+                .map_err(Into::into)
+        },
+    )
+    .await
+}
+
+async fn promote(State(front): State<Front>, request: Request) -> Response {
+    fenced(
+        front,
+        request,
+        |c: &OfMember| &c.fence,
+        |service, call| async move { service.consensus.promote(&call).await.map_err(Into::into) },
+    )
+    .await
+}
+
+async fn remove(State(front): State<Front>, request: Request) -> Response {
+    fenced(
+        front,
+        request,
+        |c: &OfMember| &c.fence,
+        |service, call| async move { service.consensus.remove(&call).await.map_err(Into::into) },
+    )
+    .await
+}
+
+async fn transfer(State(front): State<Front>, request: Request) -> Response {
+    fenced(
+        front,
+        request,
+        |c: &OfMember| &c.fence,
+        |service, call| async move { service.consensus.transfer(&call).await.map_err(Into::into) },
+    )
+    .await
+}
+
+async fn formed(State(front): State<Front>, request: Request) -> Response {
+    marked(front, request, Mark::Formed).await
+}
+
+async fn release_app(State(front): State<Front>, request: Request) -> Response {
+    marked(front, request, Mark::AppReleased).await
+}
+
+/// Handles a request that sets a mark. Its body holds only the preconditions.
+async fn marked(front: Front, request: Request, mark: Mark) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let fence: Fence = body::json(&bytes)?;
+        let service = front.service()?;
+        service.act_for(&fence, deadline).await?;
+        service.mark(mark, deadline).await
+    })
+    .await
+}
+
+async fn bootstrap(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let call: Bootstrap = body::json(&bytes)?;
+        front.service()?.bootstrap(&call, deadline).await
+    })
+    .await
+}
+
+pub(super) fn bundle_bound(front: &Front) -> Bound {
+    Bound {
+        what: "the deployment request",
+        bytes: front.0.settings.bundle_bytes * ESCAPED + BODY.bytes,
+        setting: "FLOWER_LIMIT_BUNDLE",
+    }
+}
+
+async fn deploy(State(front): State<Front>, request: Request) -> Response {
+    let (bound, reach) = (bundle_bound(&front), super::staging::reach(request.uri()));
+    led(
+        front,
+        request,
+        bound,
+        |service, bytes, deadline| async move {
+            let call: Deploy = body::json(&bytes)?;
+            service.deploy_to(reach?, call, deadline).await
+        },
+    )
+    .await
+}
+
+/// Handles a leader-only request, forwarding it if another node leads.
+pub(super) async fn led<T, R>(
+    front: Front,
+    request: Request,
+    bound: Bound,
+    run: impl FnOnce(Service, bytes::Bytes, Mono) -> R + Send,
+) -> Response
+where
+    T: Serialize + DeserializeOwned + Send,
+    R: Future<Output = Result<T, Box<Problem>>> + Send,
+{
+    let (origin, request) = origin(&front, request);
+    let uri = request.uri().clone();
+    answer(front, request, bound, |front, bytes, deadline| async move {
+        let service = front.service_for(&uri)?;
+        let above = front.0.settings.admin_above_peer;
+        let path = uri.path_and_query().map_or(uri.path(), |all| all.as_str());
+        let there = service.router.admin_there(path, &bytes, &origin, above);
+        if let Some(answer) = there.await {
+            return answer;
+        }
+        run(service, bytes, deadline).await
+    })
+    .await
+}
+
+/// The parts of a request that are forwarded to the leader.
+pub(super) fn origin(front: &Front, request: Request) -> (Origin, Request) {
+    let (mut parts, body) = request.into_parts();
+    // Use the same request id here and on the leader.
+    let request_id = front.request_id(&parts);
+    set(&mut parts.headers, header::REQUEST_ID, &request_id);
+    let origin = Origin {
+        request_id: String::from(&*request_id),
+        authorization: parts.headers.get(standard::AUTHORIZATION).cloned(),
+        forwarded: parts.headers.contains_key(header::FORWARDED_BY),
+        deadline: front.0.env.clock.mono() + LIMIT,
+    };
+    (origin, Request::from_parts(parts, body))
+}
+
+async fn deployment(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
+    answer(front, request, BODY, |front, _, _| async move {
+        front.service_for(&uri)?.active_deployment()
+    })
+    .await
+}
+
+async fn checkpoint(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        let service = front.service()?;
+        let made = service.consensus.checkpoint().await;
+        made.map_err(|fatal| Box::new(internal(fatal.to_string())))?;
+        Ok(service.done())
+    })
+    .await
+}
+
+async fn recovery(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        let service = front.service()?;
+        Ok(service.consensus.survey(service.identity()).await)
+    })
+    .await
+}
+
+async fn recover(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let call: Recover = body::json(&bytes)?;
+        let service = front.service()?;
+        let identity = service.identity();
+        service.consensus.recover(&call, identity).await?;
+        Ok(service.done())
+    })
+    .await
+}
+
+async fn prepare_stop(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        front.prepare_stop().await;
+        Ok(front.running().map_or(
+            Done {
+                configuration: None,
+            },
+            |service| service.done(),
+        ))
+    })
+    .await
+}
+
+pub(super) fn internal(detail: impl Into<String>) -> Problem {
+    Problem::new(500, code::INTERNAL, "Internal error", detail)
+}

@@ -1,0 +1,525 @@
+//! The routes of the client API, and the steps that all calls share: request id, deadline,
+//! credentials, partition, logging and metrics.
+
+use std::{
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use axum::{
+    Router,
+    body::Body,
+    extract::{Request, State},
+    middleware::{self, Next},
+    response::Response,
+    routing::{get, patch, post},
+};
+use flower_api::{
+    Revision,
+    access::Caller,
+    wire::{Outcome, Problem, code, header},
+};
+use flower_engine::{LogScope, partition::Partition};
+use futures::{FutureExt, StreamExt};
+use http::{
+    HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version,
+    header::{self as standard, CONNECTION},
+    request::Parts,
+};
+use tower::ServiceExt;
+use tracing::Span;
+
+use super::{
+    Front, Verdict,
+    auth::Api,
+    batch,
+    body::{self, Bound},
+    callers::{self, Identity},
+    cors, mutation, names,
+    problem::{malformed, method_not_allowed, not_found, only, respond},
+    proxy::{Proxy, is_local},
+    query, watch,
+};
+use crate::{
+    env::{Fut, Mono},
+    group::service::Service,
+    metrics::{CallKind, CallOutcome},
+    net::{dial, share::Share},
+    partition::write::route::Origin,
+};
+
+/// The maximum length of a function name.
+const NAME_CHARS: usize = 128;
+
+pub(super) type HandlerResult = Result<Response, Box<Problem>>;
+
+/// The routes of the client port.
+pub(super) fn router(front: Front) -> Router {
+    let origins = front.0.settings.cors.clone();
+    let leaving = middleware::from_fn_with_state(front.clone(), last_answer);
+    let routes = routes(front).layer(leaving);
+    match origins.is_none() {
+        true => routes,
+        false => routes.layer(middleware::from_fn(move |request, next| {
+            cors::apply(origins.clone(), request, next)
+        })),
+    }
+}
+
+/// Adds `Connection: close` to HTTP/1.1 responses while the node is stopping, because closing an
+/// idle connection would race with the client's next request. Does the same after rejecting an
+/// oversized body, whose unread remainder makes the connection unusable. HTTP/2 uses GOAWAY and
+/// stream resets instead.
+async fn last_answer(State(front): State<Front>, request: Request, next: Next) -> Response {
+    close_if_last(&front, request.version(), next.run(request).await)
+}
+
+fn close_if_last(front: &Front, version: Version, mut response: Response) -> Response {
+    let old = version < Version::HTTP_2;
+    let unread = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
+    if old && (unread || front.0.leaving.load(Ordering::Relaxed)) {
+        let close = HeaderValue::from_static("close");
+        response.headers_mut().insert(CONNECTION, close);
+    }
+    response
+}
+
+/// Routes a request. On a port without middleware, given as `plain`, queries and mutations go
+/// straight to their handlers: the router costs as much as a cache hit.
+pub(super) fn dispatch(
+    plain: Option<&Front>,
+    router: &Router,
+    request: Request,
+) -> Fut<'static, Response> {
+    let route = kind_of_call(request.uri().path());
+    let version = request.version();
+    match (plain.cloned(), route, request.method()) {
+        (Some(front), Some("q"), &Method::GET | &Method::POST) => {
+            let response = query::query(State(front.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&front, version, response)))
+        }
+        (Some(front), Some("m"), &Method::POST) => {
+            let response = mutation::mutation(State(front.clone()), request);
+            Box::pin(response.map(move |response| close_if_last(&front, version, response)))
+        }
+        _ => Box::pin(router.clone().oneshot(request).map(|Ok(response)| response)),
+    }
+}
+
+/// The `kind` in `/v1/p/{partition}/{kind}/{name}`. The handlers check the other two.
+fn kind_of_call(path: &str) -> Option<&str> {
+    let (partition, rest) = first_segment(path.strip_prefix("/v1/p/")?)?;
+    let (kind, name) = first_segment(rest)?;
+    (!partition.is_empty() && !name.is_empty() && first_segment(name).is_none()).then_some(kind)
+}
+
+/// `split_once('/')`, but several times faster for the short segments of a path.
+fn first_segment(path: &str) -> Option<(&str, &str)> {
+    let slash = path.bytes().position(|byte| byte == b'/')?;
+    Some((&path[..slash], &path[slash + 1..]))
+}
+
+pub(super) fn routes(front: Front) -> Router {
+    let mut router = Router::new();
+    if front.0.tokens.are_off() {
+        router = router.route("/v1/dev/token", post(callers::dev_token));
+    }
+    router
+        .route("/", get(readiness))
+        .route("/readyz", get(readiness))
+        .route(
+            "/v1/p/{partition}/q/{name}",
+            get(query::query).post(query::query),
+        )
+        .route("/v1/p/{partition}/m/{name}", post(mutation::mutation))
+        .route("/v1/p/{partition}/mutations", post(batch::mutations))
+        .route("/v1/p/{partition}/receipts/{key}", get(mutation::receipt))
+        .route("/v1/p/{partition}/watch", post(watch::open))
+        .route("/v1/p/{partition}/watch/{id}", patch(watch::change))
+        .fallback(nothing)
+        .method_not_allowed_fallback(wrong_method)
+        .with_state(front)
+}
+
+/// For load balancers that check the port that they serve. The admin port also gives the reason.
+async fn readiness(State(front): State<Front>) -> (StatusCode, &'static str) {
+    match front.verdict() {
+        Verdict::Ready => (StatusCode::OK, "ready\n"),
+        Verdict::NotReady(_) => (StatusCode::SERVICE_UNAVAILABLE, "not ready\n"),
+    }
+}
+
+async fn nothing(State(front): State<Front>, request: Request) -> Response {
+    let (parts, _) = request.into_parts();
+    let here = "this is the client port; use the admin port (7702 by default)";
+    let problem = not_found(parts.uri.path(), "/v1/admin/", here);
+    respond(problem, &front.request_id(&parts))
+}
+
+async fn wrong_method(State(front): State<Front>, request: Request) -> Response {
+    let (parts, _) = request.into_parts();
+    let problem = method_not_allowed(&parts.method, parts.uri.path());
+    respond(problem, &front.request_id(&parts))
+}
+
+/// The context of one client call.
+pub(super) struct Call {
+    pub(super) front: Front,
+    /// Shared, which keeps the futures that hold a call small.
+    pub(super) parts: Arc<Parts>,
+    pub(super) partition: Partition,
+    pub(super) id: Arc<str>,
+    pub(super) identity: Identity,
+    pub(super) deadline: Mono,
+}
+
+impl Call {
+    fn is_local(&self) -> Result<bool, Box<Problem>> {
+        match &*self.front.0.service.load() {
+            Some(service) => is_local(&self.front, service, &self.partition, &self.parts.headers),
+            None => self.service().map(|_| false),
+        }
+    }
+
+    /// The response of another group, or `None` if the call must run here with `body`.
+    async fn proxy(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
+        if let Some(credentials) = self.identity.forwarded(&self.front, &self.parts) {
+            Arc::make_mut(&mut self.parts)
+                .headers
+                .insert(standard::AUTHORIZATION, credentials);
+        }
+        let service = self.service()?;
+        let (bytes, _share) = self.body(std::mem::take(body)).await?;
+        *body = Body::from(bytes.clone());
+        let proxy = Proxy {
+            service: &service,
+            partition: &self.partition,
+            api: Api::Client,
+            parts: &self.parts,
+            body: &bytes,
+            id: &self.id,
+            deadline: self.deadline,
+        };
+        if !self.parts.uri.path().split('/').skip(4).eq(["watch"]) {
+            return proxy.run().await;
+        }
+        let Some(response) = proxy.run().await? else {
+            return Ok(None);
+        };
+        if response.status() != StatusCode::OK {
+            return Ok(Some(response));
+        }
+        let free = service.groups.stream_permits.available_permits() as u64;
+        let caller = self.identity.caller();
+        let claim = (service.watches).claim_proxied(&self.partition, &caller, free + 1)?;
+        Ok(Some(response.map(|body| {
+            Body::from_stream(body.into_data_stream().inspect(move |_| {
+                let _held = &claim;
+            }))
+        })))
+    }
+
+    /// Routes an anonymous call to a named partition, like [`Self::proxy`]. If the call is not
+    /// allowed, nothing in the response depends on whether the partition exists, or where.
+    async fn route_anonymous(&mut self, body: &mut Body) -> Result<Option<Response>, Box<Problem>> {
+        let denial = self.anonymous_denial(body).await?;
+        let routed = match self.is_local() {
+            Ok(false) => self.proxy(body).await,
+            local => local.map(|_| None),
+        };
+        let Some(denial) = denial else {
+            return routed;
+        };
+        // A partition in another group may run another version of the application.
+        match routed {
+            Ok(Some(response)) if response.status() != StatusCode::UNAUTHORIZED => {
+                Ok(Some(response))
+            }
+            Err(problem) if problem.outcome == Outcome::Unknown => Err(problem),
+            _ => Err(denial),
+        }
+    }
+
+    /// The revision that a read must wait for, given the highest one that the client has seen.
+    /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
+    /// earlier, discarded database and would never arrive.
+    pub(super) fn session_floor(&self, service: &Service, seen: Revision) -> Revision {
+        if self.front.0.settings.dev && seen > service.consensus.view().revision() {
+            return Revision(0);
+        }
+        seen
+    }
+
+    /// The last segment of the path, percent-decoded.
+    pub(super) fn last_segment(&self) -> Result<String, Box<Problem>> {
+        let path = self.parts.uri.path();
+        let slash = path.bytes().rposition(|byte| byte == b'/');
+        decode(&path[slash.map_or(0, |at| at + 1)..])
+            .ok_or_else(|| malformed("the path is not percent-encoded UTF-8"))
+    }
+
+    pub(super) fn function(&self) -> Result<String, Box<Problem>> {
+        let name = self.last_segment()?;
+        function_name(&name)?;
+        Ok(name)
+    }
+
+    pub(super) fn header(&self, name: &HeaderName) -> Result<Option<&str>, Box<Problem>> {
+        only(&self.parts.headers, name)?
+            .map(|value| {
+                value
+                    .to_str()
+                    .map_err(|_| malformed(format!("header {name} is not printable ASCII")))
+            })
+            .transpose()
+    }
+
+    /// The service, if this node is in a group.
+    pub(super) fn service(&self) -> Result<Arc<Service>, Box<Problem>> {
+        let service = match self.front.0.service.load_full() {
+            Some(service) => service,
+            None => Arc::new(self.front.service()?),
+        };
+        service.takes_part()?;
+        Ok(service)
+    }
+
+    /// Gives the application's log lines this request's id and path.
+    pub(super) fn log_scope(&self) -> LogScope {
+        let (id, parts) = (self.id.clone(), self.parts.clone());
+        LogScope::new(move || span(&id, &parts.uri))
+    }
+
+    pub(super) fn origin(&self) -> Origin {
+        Origin {
+            request_id: String::from(&*self.id),
+            authorization: self.identity.forwarded(&self.front, &self.parts),
+            forwarded: self.parts.headers.contains_key(names::FORWARDED_BY),
+            deadline: self.deadline,
+        }
+    }
+
+    pub(super) async fn body(&self, body: Body) -> Result<(bytes::Bytes, Share), Box<Problem>> {
+        let inner = &self.front.0;
+        let bound = self.args_bound();
+        // A batch has reserved the memory for its calls. Waiting for more could deadlock.
+        if let Some(share) = self.parts.extensions.get::<Share>() {
+            let bytes = body::read(&inner.env, body, bound, self.deadline).await?;
+            return Ok((bytes, share.clone()));
+        }
+        inner
+            .bodies
+            .read(&inner.env, body, bound, self.deadline)
+            .await
+    }
+
+    pub(super) fn args_bound(&self) -> Bound {
+        Bound {
+            what: "the arguments",
+            bytes: self.front.0.settings.limits.args_bytes,
+            setting: "FLOWER_LIMIT_ARGS",
+        }
+    }
+}
+
+/// Validates a function name.
+pub(super) fn function_name(name: &str) -> Result<&str, Box<Problem>> {
+    let plain = |b: u8| b.is_ascii_alphanumeric() || b"_$.-".contains(&b);
+    if (1..=NAME_CHARS).contains(&name.len()) && name.bytes().all(plain) {
+        return Ok(name);
+    }
+    Err(Box::new(Problem::new(
+        404,
+        code::UNKNOWN_FUNCTION,
+        "No such function",
+        format!(
+            "a function name must consist of 1 to {NAME_CHARS} letters, digits, '_', '$', '.' or \
+             '-'"
+        ),
+    )))
+}
+
+/// Runs a handler with the steps that all calls share: authentication, routing, logs and metrics.
+pub(super) fn serve(
+    front: Front,
+    kind: Option<CallKind>,
+    request: Request,
+    run: impl AsyncFnOnceSend,
+) -> impl Future<Output = Response> + Send {
+    let (parts, body) = request.into_parts();
+    serve_parts(front, kind, Arc::new(parts), body, run)
+}
+
+async fn serve_parts(
+    front: Front,
+    mut kind: Option<CallKind>,
+    parts: Arc<Parts>,
+    mut body: Body,
+    run: impl AsyncFnOnceSend,
+) -> Response {
+    let id = front.request_id(&parts);
+    let begun = front.0.env.clock.mono();
+    let answer = async {
+        let identity = front.identify(&parts).await?;
+        let mut call = prepare(&front, identity, parts.clone(), &id)?;
+        let anonymous = !call.partition.is_root() && call.identity.caller() == Caller::Anonymous;
+        let proxied = match anonymous {
+            true => Box::pin(call.route_anonymous(&mut body)).await?,
+            false if call.is_local()? => None,
+            false => Box::pin(call.proxy(&mut body)).await?,
+        };
+        if let Some(response) = proxied {
+            // The other group counts the call.
+            kind = None;
+            return Ok(response);
+        }
+        run.run(call, body).await
+    };
+    let answer = answer.await;
+    if let Err(problem) = &answer
+        && problem.status >= 500
+    {
+        let _scope = span(&id, &parts.uri).entered();
+        warn!(
+            code = problem.code,
+            status = problem.status,
+            detail = problem.detail
+        );
+    }
+    let took = (front.0.env.clock.mono() - begun).as_secs_f64();
+    if let Some(kind) = kind {
+        front.0.metrics.call(kind, outcome(&answer), took);
+    }
+    answer.unwrap_or_else(|problem| respond(*problem, &id))
+}
+
+/// The span that adds a request id to log lines. It has the highest level, so no filter drops it.
+fn span(id: &str, uri: &http::Uri) -> Span {
+    tracing::error_span!(target: log_target!(), "call", request_id = id, path = uri.path())
+}
+
+/// A handler whose future can cross threads.
+pub(super) trait AsyncFnOnceSend: Send {
+    fn run(self, call: Call, body: Body) -> impl Future<Output = HandlerResult> + Send;
+}
+
+impl<F, R> AsyncFnOnceSend for F
+where
+    F: FnOnce(Call, Body) -> R + Send,
+    R: Future<Output = HandlerResult> + Send,
+{
+    fn run(self, call: Call, body: Body) -> impl Future<Output = HandlerResult> + Send {
+        self(call, body)
+    }
+}
+
+fn prepare(
+    front: &Front,
+    identity: Identity,
+    parts: Arc<Parts>,
+    id: &Arc<str>,
+) -> Result<Call, Box<Problem>> {
+    let segments = parts
+        .uri
+        .path()
+        .strip_prefix("/v1/p/")
+        .and_then(first_segment);
+    let partition = crate::partition::parse(segments.unwrap_or_default().0)?;
+    identity.check_partition(front, &partition)?;
+    let mut deadline = front.deadline();
+    let left = parts.headers.get(names::DEADLINE_MS);
+    if let Some(left) = left
+        .and_then(|v| v.to_str().ok())
+        .and_then(|v| v.parse().ok())
+    {
+        deadline = deadline.min(front.0.env.clock.mono() + Duration::from_millis(left));
+    }
+    Ok(Call {
+        front: front.clone(),
+        parts,
+        partition,
+        id: id.clone(),
+        identity,
+        deadline,
+    })
+}
+
+fn outcome(answer: &HandlerResult) -> CallOutcome {
+    match answer {
+        Err(problem) => CallOutcome::of_problem(problem),
+        Ok(response)
+            if response
+                .headers()
+                .get(names::REPLAYED)
+                .is_some_and(|v| v == "true") =>
+        {
+            CallOutcome::Replayed
+        }
+        Ok(response) => match response.status() {
+            status if status.is_success() => CallOutcome::Ok,
+            StatusCode::NOT_MODIFIED => CallOutcome::Ok,
+            // A declared fault, which has a receipt.
+            status if status.is_client_error() => CallOutcome::Fault,
+            _ => CallOutcome::Failed,
+        },
+    }
+}
+
+pub(super) fn json(status: StatusCode, body: impl Into<Body>) -> Response {
+    let mut response = Response::new(body.into());
+    *response.status_mut() = status;
+    *response.headers_mut() = HeaderMap::with_capacity(12);
+    let kind = HeaderValue::from_static("application/json");
+    response.headers_mut().insert(standard::CONTENT_TYPE, kind);
+    response
+}
+
+/// Converts the leader's response, keeping only this API's headers.
+pub(super) fn passed_on(answer: dial::BufferedResponse) -> Response {
+    let mut response = Response::new(Body::from(answer.body));
+    *response.status_mut() = answer.status;
+    let ours = |name: &str| {
+        name.starts_with("flower-")
+            || ["content-type", "retry-after", header::IDEMPOTENCY_KEY].contains(&name)
+    };
+    let headers: &mut HeaderMap = response.headers_mut();
+    for (name, value) in &answer.headers {
+        if ours(name.as_str()) {
+            headers.insert(name.clone(), value.clone());
+        }
+    }
+    response
+}
+
+/// Percent-decodes `text`; `None` if the result is not UTF-8.
+pub(super) fn decode(text: &str) -> Option<String> {
+    if !text.as_bytes().contains(&b'%') {
+        return Some(text.to_owned());
+    }
+    let mut out = Vec::with_capacity(text.len());
+    let mut bytes = text.bytes();
+    while let Some(byte) = bytes.next() {
+        if byte != b'%' {
+            out.push(byte);
+            continue;
+        }
+        let digit = |b: Option<u8>| char::from(b?).to_digit(16);
+        let (high, low) = (digit(bytes.next())?, digit(bytes.next())?);
+        out.push((high * 16 + low) as u8);
+    }
+    String::from_utf8(out).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn decodes_percent_escapes_and_rejects_invalid_ones() {
+        assert_eq!(decode("a%2Fb%20c"), Some("a/b c".into()));
+        assert_eq!(decode("%C3%A4"), Some("ä".into()));
+        for bad in ["%", "%2", "%zz", "%ff"] {
+            assert_eq!(decode(bad), None, "{bad}");
+        }
+    }
+}

@@ -1,0 +1,416 @@
+//! Accepts a bounded number of connections, serves HTTP/1.1 or HTTP/2 on each, and drains them at
+//! shutdown.
+
+use std::{
+    convert::Infallible,
+    io,
+    net::{IpAddr, SocketAddr},
+    pin::Pin,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use axum::{body::Body, response::Response};
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
+use http::{Request, Version};
+use hyper::{body::Incoming, service::service_fn};
+use hyper_util::{
+    rt::{TokioExecutor, TokioIo, TokioTimer},
+    server::{
+        conn::auto,
+        graceful::{GracefulShutdown, Watcher},
+    },
+};
+use parking_lot::Mutex;
+use tokio::{
+    io::{AsyncRead, AsyncWrite, ReadBuf},
+    sync::Semaphore,
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    auth::Api,
+    connection_table::{ConnectionSlot, ConnectionTable},
+    head_timer::{HEADER_LIMIT, HeadTimer},
+    plaintext::Plaintext,
+    unread::{Reader, Unread},
+};
+use crate::{
+    env::{ByteStream, Env, Fatal, Fut, Listener},
+    group::service::ServeSettings,
+    net::tls::Accepted,
+};
+
+/// Concurrent streams per HTTP/2 connection.
+const STREAMS: u32 = 256;
+/// The size limit of an HTTP/1 request head.
+const HEADER_BYTES: usize = 32 * 1024;
+/// The HTTP/2 header list limit. A small field takes five times its accounted size, and all headers
+/// are buffered before authentication.
+const LIST_BYTES: u32 = 20 * 1024;
+/// The HTTP/2 flow control windows of a stream and a connection. Streams that wait for body memory
+/// keep their share of the connection's window, and must leave some for the others.
+const STREAM_WINDOW: u32 = 64 * 1024;
+const WINDOW: u32 = 16 * STREAM_WINDOW;
+/// The HTTP/2 ping interval. A connection that is silent for twice as long is closed.
+const KEEP_ALIVE: Duration = Duration::from_secs(20);
+/// How long input is discarded after closing a connection. Closing with unread bytes sends a reset,
+/// which can overtake the error response.
+const LINGER: Duration = Duration::from_secs(1);
+/// The most input that is discarded, so that an endless body is cut off.
+const LINGER_BYTES: usize = 4 << 20;
+/// How often to look for an idle connection to evict while the table is full.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Backoff after a failed accept, which may mean that file descriptors have run out.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// The length of the HTTP/2 preface. A timeout applies until this many bytes have arrived, because
+/// nothing else limits that wait.
+const FIRST_BYTES: usize = 24;
+
+/// Responds to the requests of one port.
+pub(super) type Handler =
+    Arc<dyn Fn(Request<Body>, IpAddr) -> Fut<'static, Response> + Send + Sync>;
+
+/// The connections of both ports.
+pub(super) struct Connections {
+    closing: CancellationToken,
+    /// Taken by `close`.
+    graceful: Arc<Mutex<Option<GracefulShutdown>>>,
+    /// A connection that reads nothing for this long is closed.
+    stall: Duration,
+    /// How long an idle HTTP/1.1 connection stays open.
+    idle_timeout: Duration,
+    /// Concurrent connections per port.
+    connections: usize,
+    unread: Arc<Unread>,
+}
+
+impl Connections {
+    pub(super) fn new(env: &Env, settings: &ServeSettings) -> Self {
+        Self {
+            stall: Duration::from_millis(settings.watches.stall_ms),
+            idle_timeout: settings.http_idle_timeout,
+            connections: settings.connections,
+            unread: Unread::new(settings.unread_bytes, env.clock.clone()),
+            closing: CancellationToken::new(),
+            graceful: Arc::new(Mutex::new(Some(GracefulShutdown::new()))),
+        }
+    }
+}
+
+impl Connections {
+    /// Serves a port until the node closes.
+    pub(super) fn serve(
+        &self,
+        env: &Env,
+        api: Api,
+        mut listener: Box<dyn Listener>,
+        handler: Handler,
+    ) {
+        let (closing, task_env) = (self.closing.clone(), env.clone());
+        let (graceful, stall) = (self.graceful.clone(), self.stall);
+        let idle_timeout = self.idle_timeout;
+        let role = match api {
+            Api::Client => "client port",
+            Api::Admin => "admin port",
+        };
+        let room = Arc::new(Semaphore::new(self.connections));
+        let connection_table = ConnectionTable::new(env.clock.clone());
+        let unread = Arc::clone(&self.unread);
+        env.tasks.spawn(role, async move {
+            loop {
+                let (stream, from, permit) = tokio::select! {
+                    biased;
+                    () = task_env.tasks.stopping() => return Ok::<(), Fatal>(()),
+                    () = closing.cancelled() => break,
+                    accepted = next(&task_env, &mut *listener, &room, &connection_table) => accepted,
+                };
+                let (reader, slot) = (unread.reader(), connection_table.enter());
+                let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
+                    break;
+                };
+                let connection = Connection {
+                    env: task_env.clone(),
+                    peer: from.ip(),
+                    stall,
+                    idle_timeout,
+                    handler: handler.clone(),
+                    reader: reader.clone(),
+                    slot: slot.clone(),
+                    watcher,
+                    closing: closing.clone(),
+                };
+                let connection = connection.accept(stream, api, from);
+                task_env.tasks.spawn_brief("connection", async move {
+                    // Unlike `select!`, the set polls these only after they have been woken.
+                    let mut evicted = FuturesUnordered::from_iter([
+                        reader.refused().left_future(),
+                        slot.needed().right_future(),
+                    ]);
+                    let ended = tokio::select! {
+                        biased;
+                        _ = evicted.next() => Ok(()),
+                        ended = connection => ended,
+                    };
+                    if let Err(error) = ended {
+                        debug!(%error, "connection closed with an error");
+                    }
+                    drop(permit);
+                });
+            }
+            // Dropping the listener closes the port, but the task must not return before shutdown.
+            drop(listener);
+            task_env.tasks.stopping().await;
+            Ok(())
+        });
+    }
+
+    /// See `Front::close`.
+    pub(super) async fn close(&self, env: &Env, limit: Duration) {
+        self.closing.cancel();
+        let graceful = self.graceful.lock().take();
+        if let Some(graceful) = graceful
+            && env.within(limit, graceful.shutdown()).await.is_none()
+        {
+            warn!("requests were still running at the shutdown deadline");
+        }
+    }
+}
+
+/// The context for serving one connection.
+struct Connection {
+    peer: IpAddr,
+    env: Env,
+    stall: Duration,
+    idle_timeout: Duration,
+    handler: Handler,
+    reader: Arc<Reader>,
+    slot: Arc<ConnectionSlot>,
+    watcher: Watcher,
+    closing: CancellationToken,
+}
+
+type Serving = Fut<'static, Result<(), tower::BoxError>>;
+
+impl Connection {
+    /// Serves the connection, after a TLS handshake if the node has TLS and the client starts one.
+    fn accept(self, stream: Box<dyn ByteStream>, api: Api, from: SocketAddr) -> Serving {
+        let Some(tls) = self.env.net.tls().cloned() else {
+            return self.serve(stream, None);
+        };
+        Box::pin(async move {
+            let accepted = self
+                .closing
+                .run_until_cancelled(tls.accept(stream, false))
+                .await;
+            match accepted.transpose()? {
+                Some(Accepted::Encrypted(stream)) => self.serve(stream, None).await,
+                Some(Accepted::Plaintext(stream)) => {
+                    self.serve(stream, Some(Plaintext::new(&tls, api, from)))
+                        .await
+                }
+                None => Ok(()),
+            }
+        })
+    }
+
+    fn serve(self, stream: Box<dyn ByteStream>, plaintext: Option<Plaintext>) -> Serving {
+        let timer = HeadTimer::new(&self.env, self.idle_timeout);
+        let stream = TokioIo::new(TimedStream::new(
+            &self.env,
+            stream,
+            self.stall,
+            timer.clone(),
+        ));
+        let multiplexed = Arc::new(AtomicBool::new(false));
+        let (http2, marker) = (multiplexed.clone(), plaintext.clone());
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            http2.store(request.version() == Version::HTTP_2, Relaxed);
+            if let Some(marker) = &marker {
+                request.extensions_mut().insert(marker.clone());
+            }
+            let (answers, call) = (self.reader.clone(), self.slot.call());
+            let answer = (self.handler)(request.map(Body::new), self.peer);
+            async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await))) }
+        });
+        let connection = builder(timer)
+            .serve_connection(stream, service)
+            .into_owned();
+        let Some(plaintext) = plaintext else {
+            return Box::pin(self.watcher.watch(connection));
+        };
+        let serving = plaintext.serve(self.env, connection, multiplexed, self.closing);
+        // Shutdown waits until the watcher is dropped.
+        Box::pin(serving.inspect(move |_| drop(self.watcher)))
+    }
+}
+
+/// Accepts the next connection, evicting an idle one if the table is full.
+async fn next(
+    env: &Env,
+    listener: &mut dyn Listener,
+    room: &Arc<Semaphore>,
+    connection_table: &ConnectionTable,
+) -> (
+    Box<dyn ByteStream>,
+    SocketAddr,
+    tokio::sync::OwnedSemaphorePermit,
+) {
+    loop {
+        let permit = loop {
+            if room.available_permits() == 0 {
+                connection_table.make_room();
+            }
+            let free = room.clone().acquire_owned();
+            if let Some(Ok(permit)) = env.within(POLL_INTERVAL, free).await {
+                break permit;
+            }
+        };
+        match listener.accept().await {
+            Ok((stream, from)) => return (stream, from, permit),
+            Err(error) => {
+                warn!(%error, "cannot accept a connection");
+                env.sleep(ACCEPT_PAUSE).await;
+            }
+        }
+    }
+}
+
+fn builder(head_timer: HeadTimer) -> auto::Builder<TokioExecutor> {
+    let mut builder = auto::Builder::new(TokioExecutor::new());
+    builder
+        .http1()
+        .timer(head_timer)
+        .header_read_timeout(HEADER_LIMIT)
+        .max_buf_size(HEADER_BYTES);
+    builder
+        .http2()
+        .timer(TokioTimer::new())
+        .max_concurrent_streams(STREAMS)
+        .max_header_list_size(LIST_BYTES)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(WINDOW)
+        .keep_alive_interval(KEEP_ALIVE)
+        .keep_alive_timeout(2 * KEEP_ALIVE);
+    builder
+}
+
+/// A stream with the two timeouts that hyper lacks: for the first bytes, which select the HTTP
+/// version, and for stalled writes.
+struct TimedStream {
+    env: Env,
+    stream: Box<dyn ByteStream>,
+    seen: usize,
+    head_timer: HeadTimer,
+    late: Fut<'static, ()>,
+    stall: Duration,
+    /// The timer that runs while a write is blocked.
+    stuck: Option<Fut<'static, ()>>,
+    /// The linger timer, started after the last write, and the bytes that may still be discarded.
+    lingering: Option<(Fut<'static, ()>, usize)>,
+}
+
+impl TimedStream {
+    fn new(env: &Env, stream: Box<dyn ByteStream>, stall: Duration, head_timer: HeadTimer) -> Self {
+        Self {
+            env: env.clone(),
+            stall,
+            stuck: None,
+            lingering: None,
+            stream,
+            seen: 0,
+            head_timer,
+            late: env.sleep(HEADER_LIMIT),
+        }
+    }
+
+    /// Discards input until the client closes its side, or the time or byte limit is reached.
+    fn linger(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        let env = &self.env;
+        let begin = || (env.sleep(LINGER), LINGER_BYTES);
+        let (late, room) = self.lingering.get_or_insert_with(begin);
+        let mut waste = [0; 8192];
+        loop {
+            if late.as_mut().poll(cx).is_ready() {
+                return Poll::Ready(());
+            }
+            let mut buf = ReadBuf::new(&mut waste);
+            match Pin::new(&mut self.stream).poll_read(cx, &mut buf) {
+                Poll::Ready(Ok(())) if !buf.filled().is_empty() && *room > 0 => {
+                    *room = room.saturating_sub(buf.filled().len());
+                }
+                Poll::Ready(_) => return Poll::Ready(()),
+                Poll::Pending => return Poll::Pending,
+            }
+        }
+    }
+
+    /// Fails a write that is blocked for too long.
+    fn unstuck<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        written: Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        if written.is_ready() {
+            self.stuck = None;
+            return written;
+        }
+        let (env, stall) = (&self.env, self.stall);
+        let stuck = self.stuck.get_or_insert_with(|| env.sleep(stall));
+        match stuck.as_mut().poll(cx) {
+            Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
+            Poll::Pending => Poll::Pending,
+        }
+    }
+}
+
+impl AsyncRead for TimedStream {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = &mut *self;
+        let before = buf.filled().len();
+        match Pin::new(&mut this.stream).poll_read(cx, buf) {
+            Poll::Ready(result) => {
+                this.seen += buf.filled().len() - before;
+                this.head_timer.received();
+                Poll::Ready(result)
+            }
+            Poll::Pending if this.seen < FIRST_BYTES => match this.late.as_mut().poll(cx) {
+                Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
+                Poll::Pending => Poll::Pending,
+            },
+            Poll::Pending => Poll::Pending,
+        }
+    }
+}
+
+impl AsyncWrite for TimedStream {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write(cx, buf);
+        self.unstuck(cx, written)
+    }
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        self.unstuck(cx, flushed)
+    }
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.lingering.is_none() {
+            match Pin::new(&mut self.stream).poll_shutdown(cx) {
+                Poll::Ready(Ok(())) => {}
+                other => return self.unstuck(cx, other),
+            }
+        }
+        self.linger(cx).map(Ok)
+    }
+}

@@ -1,0 +1,339 @@
+//! Limits the memory of responses that clients have not read yet.
+//!
+//! Over the limit, connections that have read almost nothing for a while are closed. If all clients
+//! are reading, a large response is rejected instead, unless it belongs to a mutation, which has
+//! already committed.
+//!
+//! HTTP/2 needs this because a client can keep its stream windows closed without stalling the
+//! connection. Streaming responses are produced on demand, and do not count.
+
+use std::{
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use axum::{body::Body, response::Response};
+use bytes::Bytes;
+use flower_api::wire::{Problem, code, header};
+use futures::FutureExt;
+use http::{HeaderMap, header as standard};
+use http_body::{Frame, SizeHint};
+use http_body_util::BodyExt;
+use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
+use tokio_util::sync::CancellationToken;
+
+use super::{names, problem::respond};
+use crate::env::{Clock, Mono};
+
+/// Responses are written in slices of this size. Taking the next one shows that the client reads.
+const SLICE: usize = 32 * 1024;
+/// A response's overhead for its head and stream.
+const HEAD: usize = 2 * 1024;
+/// A client that reads less than a fraction of its backlog in this time counts as stalled. The time
+/// lets a slow link drain the kernel's buffer between two slices.
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// That fraction is `1 / READ_PART`, so a reading client finishes within about a minute. Reading
+/// small responses does not make up for unread large ones on the same connection.
+const READ_PART: usize = 32;
+/// `1 / SMALL_PART` of the budget is reserved for small responses. They carry health and error
+/// information, and are never rejected.
+const SMALL_PART: usize = 8;
+
+/// The budget shared by all connections.
+pub(super) struct Unread {
+    room: usize,
+    clock: Arc<dyn Clock>,
+    held: Mutex<Held>,
+}
+
+#[derive(Default)]
+struct Held {
+    /// The total size of all responses. A shared body counts once.
+    bytes: usize,
+    /// The reference count and size of each body, by address.
+    bodies: FxHashMap<usize, (usize, usize)>,
+    readers: FxHashMap<u64, Account>,
+    last_reader: u64,
+}
+
+#[derive(Default)]
+struct Account {
+    answers: usize,
+    bytes: usize,
+    /// Bytes read since `moved`.
+    taken: usize,
+    /// When the client last read enough of its backlog, or had none.
+    moved: Mono,
+    end: CancellationToken,
+}
+
+impl Unread {
+    pub(super) fn new(room: u64, clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new(Self {
+            room: usize::try_from(room).unwrap_or(usize::MAX),
+            clock,
+            held: Mutex::default(),
+        })
+    }
+
+    /// Registers a new connection.
+    pub(super) fn reader(self: &Arc<Self>) -> Arc<Reader> {
+        let mut held = self.held.lock();
+        held.last_reader += 1;
+        let (id, end) = (held.last_reader, CancellationToken::new());
+        let account = Account {
+            end: end.clone(),
+            ..Account::default()
+        };
+        held.readers.insert(id, account);
+        Arc::new(Reader {
+            unread: Arc::clone(self),
+            id,
+            end,
+        })
+    }
+}
+
+impl Held {
+    fn took(&mut self, id: u64, bytes: usize, now: Mono) {
+        if let Some(account) = self.readers.get_mut(&id) {
+            account.taken += bytes;
+            if account.taken >= account.bytes / READ_PART {
+                (account.taken, account.moved) = (0, now);
+            }
+        }
+    }
+
+    fn add(&mut self, id: u64, body: &Bytes, now: Mono) {
+        self.bytes += self.cost(body);
+        let (holders, held) = self.bodies.entry(address(body)).or_default();
+        *holders += 1;
+        *held = body.len();
+        let Some(account) = self.readers.get_mut(&id) else {
+            return;
+        };
+        if account.answers == 0 {
+            (account.taken, account.moved) = (0, now);
+        }
+        account.answers += 1;
+        account.bytes += HEAD + body.len();
+    }
+
+    /// The additional memory for another response with this body.
+    fn cost(&self, body: &Bytes) -> usize {
+        match self.bodies.contains_key(&address(body)) {
+            true => HEAD,
+            false => HEAD + body.len(),
+        }
+    }
+
+    fn remove(&mut self, id: u64, body: &Bytes, now: Mono) {
+        self.bytes -= HEAD;
+        if let Some((holders, held)) = self.bodies.get_mut(&address(body)) {
+            *holders -= 1;
+            if *holders == 0 {
+                self.bytes -= *held;
+                self.bodies.remove(&address(body));
+            }
+        }
+        if let Some(account) = self.readers.get_mut(&id) {
+            account.answers -= 1;
+            account.bytes -= HEAD + body.len();
+        }
+        self.took(id, HEAD + body.len().min(SLICE), now);
+    }
+
+    /// The memory held by connections that are being closed.
+    fn leaving(&self) -> usize {
+        let closed = self.readers.values().filter(|a| a.end.is_cancelled());
+        closed.map(|account| account.bytes).sum()
+    }
+
+    /// Closes stalled connections until a response with this body fits, and returns whether it
+    /// does. Small and `owed` responses are never rejected. The response's own connection, `own`,
+    /// is closed last as long as it is reading.
+    fn make_room(&mut self, room: usize, own: u64, body: &Bytes, owed: bool, now: Mono) -> bool {
+        let cost = self.cost(body);
+        let (owed, all) = (owed || cost <= HEAD + SLICE, self.bytes + cost);
+        let room = if owed { room } else { room - room / SMALL_PART };
+        // The response almost always fits, so no connection is examined.
+        while all > room && all.saturating_sub(self.leaving()) > room {
+            let waiting = self.readers.iter_mut();
+            let waiting = waiting.filter(|(_, a)| a.answers > 0 && !a.end.is_cancelled());
+            let reads = |a: &Account| now - a.moved < STALL_TIMEOUT;
+            let order = |(id, a): &(&u64, &mut Account)| (**id == own && reads(a), a.moved, **id);
+            let Some((_, account)) = waiting.min_by_key(order) else {
+                return true;
+            };
+            if !owed && reads(account) {
+                return false;
+            }
+            info!(
+                answers = account.answers,
+                bytes = account.bytes,
+                "closing a stalled connection: unread responses exceed FLOWER_LIMIT_UNREAD"
+            );
+            account.end.cancel();
+        }
+        true
+    }
+}
+
+/// The error that replaces a response that does not fit.
+fn refused(headers: &HeaderMap) -> Response {
+    let problem = Problem::new(
+        429,
+        code::OVERLOADED,
+        "Overloaded",
+        "the response buffer is full while other clients read large responses; retry shortly",
+    )
+    .retryable()
+    .setting("FLOWER_LIMIT_UNREAD");
+    let id = headers.get(header::REQUEST_ID);
+    let id = id.and_then(|id| id.to_str().ok()).unwrap_or_default();
+    let mut response = respond(problem, id);
+    // Without the CORS headers, a browser would hide the error from the page.
+    let kept = |name: &str| name.starts_with("access-control-") || name == standard::VARY.as_str();
+    for (name, value) in headers.iter().filter(|(name, _)| kept(name.as_str())) {
+        response.headers_mut().append(name, value.clone());
+    }
+    response
+}
+
+/// Identifies a body: two live bodies have the same address only if they share a buffer.
+fn address(body: &Bytes) -> usize {
+    body.as_ptr().addr()
+}
+
+/// A connection's account. It lives as long as the connection or any of its responses.
+pub(super) struct Reader {
+    unread: Arc<Unread>,
+    id: u64,
+    end: CancellationToken,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        self.unread.held.lock().readers.remove(&self.id);
+    }
+}
+
+impl Reader {
+    /// Resolves when the connection must be closed.
+    pub(super) async fn refused(&self) {
+        self.end.cancelled().await;
+    }
+
+    /// Accounts for a response until it is sent, or replaces it with an error if it does not fit.
+    pub(super) fn hold(self: &Arc<Self>, response: Response) -> Response {
+        let (parts, mut body) = response.into_parts();
+        // A streaming body has no known size. Any other body is a single frame that is ready.
+        let size = http_body::Body::size_hint(&body).exact().unwrap_or(0);
+        let frame = match size {
+            0 => None,
+            _ => body.frame().now_or_never().flatten(),
+        };
+        let Some(Ok(Ok(data))) = frame.map(|frame| frame.map(Frame::into_data)) else {
+            return Response::from_parts(parts, body);
+        };
+        // A mutation has already committed, and this may be the only copy of its result.
+        let owed = parts.headers.contains_key(names::IDEMPOTENCY_KEY);
+        let Some(answer) = ResponseBuffer::new(self, data, owed) else {
+            // The error is small, so it always fits.
+            return self.hold(refused(&parts.headers));
+        };
+        let counted = Counted {
+            data: Bytes::from_owner(answer),
+            reader: Arc::clone(self),
+            rest: body,
+        };
+        Response::from_parts(parts, Body::new(counted))
+    }
+}
+
+/// A response's memory, released once its last byte is sent.
+struct ResponseBuffer {
+    reader: Arc<Reader>,
+    data: Bytes,
+}
+
+impl ResponseBuffer {
+    fn new(reader: &Arc<Reader>, data: Bytes, owed: bool) -> Option<Self> {
+        let unread = &reader.unread;
+        let now = unread.clock.mono();
+        let mut held = unread.held.lock();
+        if !held.make_room(unread.room, reader.id, &data, owed, now) {
+            return None;
+        }
+        held.add(reader.id, &data, now);
+        drop(held);
+        Some(Self {
+            reader: Arc::clone(reader),
+            data,
+        })
+    }
+}
+
+impl AsRef<[u8]> for ResponseBuffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+impl Drop for ResponseBuffer {
+    fn drop(&mut self) {
+        let unread = &self.reader.unread;
+        let now = unread.clock.mono();
+        let mut held = unread.held.lock();
+        held.remove(self.reader.id, &self.data, now);
+    }
+}
+
+/// A body that is sent in slices.
+struct Counted {
+    data: Bytes,
+    reader: Arc<Reader>,
+    rest: Body,
+}
+
+impl http_body::Body for Counted {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.data.is_empty() {
+            return Pin::new(&mut self.rest).poll_frame(cx);
+        }
+        if self.data.len() <= SLICE {
+            return Poll::Ready(Some(Ok(Frame::data(std::mem::take(&mut self.data)))));
+        }
+        let unread = &self.reader.unread;
+        let now = unread.clock.mono();
+        unread.held.lock().took(self.reader.id, SLICE, now);
+        Poll::Ready(Some(Ok(Frame::data(self.data.split_to(SLICE)))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.data.is_empty() && self.rest.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        let rest = self.rest.size_hint();
+        let here = self.data.len() as u64;
+        let mut hint = SizeHint::new();
+        if let Some(upper) = rest.upper() {
+            hint.set_upper(upper + here);
+        }
+        hint.set_lower(rest.lower() + here);
+        hint
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,21 @@
+//! The database server: runs the effects that the engine decides.
+
+#[macro_use]
+#[doc(hidden)]
+pub mod log;
+
+pub mod backup;
+pub mod capacity;
+mod cluster;
+pub mod config;
+pub mod consensus;
+pub mod env;
+pub mod group;
+pub mod host;
+pub mod http;
+pub mod metrics;
+pub mod net;
+pub mod partition;
+pub mod server;
+pub mod users;
+pub mod workers;

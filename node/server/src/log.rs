@@ -1,0 +1,88 @@
+//! Log macros for the server and the CLI. Use them instead of those of `tracing`: users filter and
+//! search logs by targets below `flower_node`, whichever crate holds the module.
+
+/// A module path with its crate name replaced by the public prefix.
+pub struct Target {
+    bytes: [u8; 96],
+    len: usize,
+}
+
+impl Target {
+    /// The target of `module`, a path in `flower_server` or `flower_cli`.
+    pub const fn of(module: &str) -> Self {
+        let (prefix, krate) = match module.as_bytes().split_at("flower_".len()).1 {
+            [b'c', b'l', b'i', ..] => ("flower_node::cli", "flower_cli"),
+            _ => ("flower_node", "flower_server"),
+        };
+        let path = module.split_at(krate.len()).1;
+        let mut bytes = [0; 96];
+        let (head, tail) = bytes.split_at_mut(prefix.len());
+        head.copy_from_slice(prefix.as_bytes());
+        tail.split_at_mut(path.len())
+            .0
+            .copy_from_slice(path.as_bytes());
+        let len = prefix.len() + path.len();
+        Self { bytes, len }
+    }
+
+    /// The target as text.
+    pub const fn as_str(&self) -> &str {
+        match str::from_utf8(self.bytes.split_at(self.len).0) {
+            Ok(target) => target,
+            Err(_) => unreachable!(),
+        }
+    }
+}
+
+/// The log target of the calling module.
+#[macro_export]
+macro_rules! log_target {
+    () => {{
+        const TARGET: &str = $crate::log::Target::of(module_path!()).as_str();
+        TARGET
+    }};
+}
+
+/// Like `tracing::error!`.
+#[macro_export]
+macro_rules! error {
+    ($($event:tt)+) => {
+        tracing::event!(target: $crate::log_target!(), tracing::Level::ERROR, $($event)+)
+    };
+}
+
+/// Like `tracing::warn!`.
+#[macro_export]
+macro_rules! warn {
+    ($($event:tt)+) => {
+        tracing::event!(target: $crate::log_target!(), tracing::Level::WARN, $($event)+)
+    };
+}
+
+/// Like `tracing::info!`.
+#[macro_export]
+macro_rules! info {
+    ($($event:tt)+) => {
+        tracing::event!(target: $crate::log_target!(), tracing::Level::INFO, $($event)+)
+    };
+}
+
+/// Like `tracing::debug!`.
+#[macro_export]
+macro_rules! debug {
+    ($($event:tt)+) => {
+        tracing::event!(target: $crate::log_target!(), tracing::Level::DEBUG, $($event)+)
+    };
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn targets_are_below_flower_node() {
+        assert_eq!(log_target!(), "flower_node::log::tests");
+        let cli = Target::of("flower_cli::serve");
+        assert_eq!(cli.as_str(), "flower_node::cli::serve");
+    }
+}

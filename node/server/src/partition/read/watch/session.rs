@@ -1,0 +1,442 @@
+//! The task of one watch. It waits for an invalidation, evaluates all invalidated queries in one
+//! view, and sends an update if a result changed. Updates do not queue up: a slow client gets the
+//! latest state when it is ready.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
+    time::Duration,
+};
+
+use flower_api::{
+    Revision,
+    watch::WatchId,
+    wire::{Problem, code},
+};
+use flower_engine::partition::Partition;
+use flower_store::StateView;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
+
+use super::{Allowed, STUCK, Wanted, Watches, frame::Frame, outbox::Outbox};
+use crate::{
+    env::Mono,
+    partition::read::{
+        query::index,
+        shared::key::{Etag, Key, Outcome},
+    },
+};
+
+/// An update that takes longer is restarted in a newer view, which bounds how long a view is held.
+const STEP_LIMIT: Duration = Duration::from_secs(30);
+/// An update may hold `1 / EARLY_PART` of the update memory before all its results are known.
+const EARLY_PART: u32 = 16;
+/// The retry delay when the workers are overloaded.
+const PAUSE: Duration = Duration::from_millis(250);
+
+/// Why a watch ends.
+enum End {
+    /// The client disconnected.
+    Left,
+    /// The client stopped reading. Holds the time limit and the name of its setting.
+    Stalled(Duration, &'static str),
+    /// The node is stopping or has left the group.
+    Moved(&'static str),
+    /// An error ended the watch.
+    Failed(Box<Problem>),
+}
+
+/// The outcome of an attempt to build an update.
+enum Attempt {
+    /// The update to send.
+    Step(Frame, Option<OwnedSemaphorePermit>),
+    /// Nothing has changed after all.
+    Nothing,
+    /// Retry after this delay.
+    Later(Duration),
+    /// Retry once this many KiB of memory are available.
+    Room(u32),
+}
+
+/// An update under construction.
+#[derive(Default)]
+struct PendingUpdate {
+    /// The changed outcomes.
+    news: BTreeMap<Key, Arc<Outcome>>,
+    /// The outcomes that the client already has.
+    same: BTreeMap<Key, Etag>,
+    /// The memory permit for the changed outcomes.
+    room: Option<OwnedSemaphorePermit>,
+}
+
+/// One watch.
+pub(super) struct Session {
+    watches: Watches,
+    partition: Partition,
+    id: WatchId,
+    news: Arc<Notify>,
+    outbox: Outbox,
+    allowed: Allowed,
+    from: Revision,
+    deployment: Option<Arc<str>>,
+}
+
+impl Session {
+    pub(super) fn new(
+        watches: Watches,
+        partition: Partition,
+        id: WatchId,
+        news: Arc<Notify>,
+        outbox: Outbox,
+        wanted: Wanted,
+    ) -> Self {
+        Self {
+            watches,
+            partition,
+            id,
+            news,
+            outbox,
+            allowed: wanted.allowed,
+            from: wanted.from,
+            deployment: None,
+        }
+    }
+
+    /// Serves the watch until its end.
+    pub(super) async fn run(mut self) {
+        let (env, outbox) = (self.watches.0.env.clone(), self.outbox.clone());
+        let stall = Duration::from_millis(self.watches.0.limits.stall_ms);
+        let closing = self.watches.0.closing.clone();
+        outbox.put(Frame::opened(self.id.to_string(), self.from), None);
+        let end = tokio::select! {
+            biased;
+            () = outbox.dropped() => End::Left,
+            () = closing.cancelled() => End::Moved("this node is shutting down"),
+            () = env.tasks.stopping() => End::Moved("this node is shutting down"),
+            // Other watches need the memory that its update holds.
+            () = outbox.is_cut() => End::Stalled(STUCK, "FLOWER_LIMIT_WATCH_STEP"),
+            () = outbox.stalled(&env, stall) => End::Stalled(stall, "FLOWER_CLIENT_STALL_MS"),
+            end = self.serve() => end,
+        };
+        let retry_ms = self.watches.retry_ms();
+        self.watches.close(self.id.number);
+        match end {
+            End::Left => {}
+            End::Stalled(limit, setting) => {
+                let limit_ms = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+                info!(
+                    watch = %self.id, limit_ms, setting,
+                    "closing a watch whose client has stopped reading"
+                );
+                outbox.cut();
+            }
+            End::Moved(why) => outbox.put(Frame::moved(why, retry_ms), None),
+            End::Failed(problem) => outbox.put(Frame::ended(&problem), None),
+        }
+        outbox.finish();
+        // Queued frames hold their memory until the client reads them or is disconnected.
+        tokio::select! {
+            () = outbox.dropped() => {}
+            () = env.tasks.stopping() => {}
+            () = outbox.is_cut() => {}
+            () = outbox.stalled(&env, stall) => {}
+        }
+        outbox.cut();
+        self.watches.0.outboxes.lock().remove(&self.id.number);
+    }
+
+    async fn serve(&mut self) -> End {
+        let every = Duration::from_millis(self.watches.0.limits.heartbeat_ms);
+        let mut beat = self.watches.now() + every;
+        loop {
+            if self.has_news() {
+                match self.step_or_beat(&mut beat, every).await {
+                    Ok(()) => continue,
+                    Err(end) => return end,
+                }
+            }
+            let due = self.watches.0.env.clock.sleep_until(beat);
+            tokio::select! {
+                () = self.news.notified() => {}
+                () = due => {
+                    if let Err(end) = self.beat() {
+                        return end;
+                    }
+                    beat = self.watches.now() + every;
+                }
+            }
+        }
+    }
+
+    fn has_news(&self) -> bool {
+        self.watches
+            .0
+            .queries
+            .registry()
+            .hub
+            .has_news(self.id.number)
+    }
+
+    /// Builds the next update, sending keepalives meanwhile.
+    async fn step_or_beat(&mut self, beat: &mut Mono, every: Duration) -> Result<(), End> {
+        let (env, outbox) = (self.watches.0.env.clone(), self.outbox.clone());
+        let (queries, number) = (self.watches.0.queries.clone(), self.id.number);
+        let allowed = self.allowed.clone();
+        let step = self.step();
+        tokio::pin!(step);
+        loop {
+            tokio::select! {
+                done = &mut step => {
+                    // Only an update that was sent counts as a keepalive.
+                    if done? {
+                        *beat = env.clock.mono() + every;
+                    }
+                    return Ok(());
+                }
+                () = env.clock.sleep_until(*beat) => {
+                    allowed().map_err(End::Failed)?;
+                    let same = queries.registry().hub.reached(number);
+                    outbox.put_if_idle(same.map_or_else(Frame::comment, Frame::same));
+                    *beat = env.clock.mono() + every;
+                }
+            }
+        }
+    }
+
+    /// Ends the watch if its partition has been moved or deleted.
+    fn check_owner(&self) -> Result<(), End> {
+        let inner = &self.watches.0;
+        let owned = inner
+            .queries
+            .check_owner(&self.partition, &inner.consensus.view());
+        owned.map_err(|problem| match problem.retryable {
+            true => End::Moved("the partition is moving to another group"),
+            false => End::Failed(problem),
+        })
+    }
+
+    /// Sends a keepalive that says that nothing has changed.
+    fn beat(&self) -> Result<(), End> {
+        (self.allowed)().map_err(End::Failed)?;
+        if !self.watches.0.consensus.takes_part() {
+            return Err(End::Moved("this node was removed from its group"));
+        }
+        self.watches.0.queries.catch_up();
+        let same = self.watches.0.queries.registry().hub.same(self.id.number);
+        self.check_owner()?;
+        if let Some(to) = same {
+            self.outbox.put_if_idle(Frame::same(to));
+        }
+        Ok(())
+    }
+
+    /// Builds one update once the client is ready. Returns whether anything was sent.
+    async fn step(&mut self) -> Result<bool, End> {
+        let mut room = None;
+        loop {
+            self.outbox.has_room().await;
+            match self.attempt(room.take()).await? {
+                Attempt::Step(frame, held) => {
+                    // Check authorization here too, because a busy watch never sends keepalives.
+                    (self.allowed)().map_err(End::Failed)?;
+                    self.watches.0.steps.fetch_add(1, Ordering::Relaxed);
+                    self.outbox.put(frame, held);
+                    return Ok(true);
+                }
+                Attempt::Nothing => return Ok(false),
+                Attempt::Later(pause) => self.watches.0.env.sleep(pause).await,
+                Attempt::Room(kib) => {
+                    // The partial update is dropped while waiting.
+                    room = self.watches.room(kib).await;
+                }
+            }
+        }
+    }
+
+    async fn attempt(&mut self, held: Option<OwnedSemaphorePermit>) -> Result<Attempt, End> {
+        let (watches, number) = (self.watches.clone(), self.id.number);
+        let queries = &watches.0.queries;
+        let deadline = watches.now() + STEP_LIMIT;
+        let (_, from) = queries.registry().hub.due(number);
+        let Some(view) = queries.shared_view(from, deadline).await else {
+            return Ok(Attempt::Later(PAUSE));
+        };
+        queries.catch_up();
+        let (due, _) = queries.registry().hub.due(number);
+        let deployment = match queries.deployment_of(&self.partition, &view) {
+            Ok(deployment) => deployment,
+            Err(problem) if problem.code == code::NO_APPLICATION => {
+                return Err(End::Failed(problem));
+            }
+            // The shared view may predate the partition's arrival.
+            Err(_) => return self.check_owner().map(|()| Attempt::Later(PAUSE)),
+        };
+        let mut made = PendingUpdate {
+            room: held,
+            ..PendingUpdate::default()
+        };
+        // Evaluation can be slow and other watches need the memory, so large results are fetched
+        // last, from the query cache if they fit there.
+        let (mut large, mut bytes) = (Vec::new(), 0);
+        let mut due = due.into_iter().peekable();
+        while let Some(key) = due.next() {
+            let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
+                return Ok(Attempt::Later(PAUSE));
+            };
+            let untold = queries.registry().hub.untold(number, &key, outcome.etag);
+            if untold == 0 {
+                made.same.insert(key, outcome.etag);
+            } else {
+                bytes += untold as u64 * outcome.size;
+                self.fits(bytes)?;
+                let now = due.peek().is_none() || self.is_little(bytes, &made.room);
+                if now && self.hold(&mut made.room, bytes)?.is_ok() {
+                    made.news.insert(key, outcome);
+                } else {
+                    large.push(key);
+                }
+            }
+            if watches.now() >= deadline {
+                return Ok(Attempt::Later(Duration::ZERO));
+            }
+        }
+        if let Err(kib) = self.hold(&mut made.room, bytes)? {
+            return Ok(Attempt::Room(kib));
+        }
+        for key in large {
+            let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
+                return Ok(Attempt::Later(PAUSE));
+            };
+            made.news.insert(key, outcome);
+            if watches.now() >= deadline {
+                // Reserving the full amount up front avoids evaluating them repeatedly.
+                return Ok(Attempt::Room(self.with_more(bytes)));
+            }
+        }
+        let at = (index(&view), view.revision());
+        drop(view);
+        self.finish(at, &deployment, made)
+    }
+
+    /// The outcome of a query in this view; `None` if it cannot be evaluated now.
+    async fn outcome(
+        &self,
+        key: &Key,
+        deployment: &Arc<str>,
+        view: &Arc<StateView>,
+    ) -> Option<Arc<Outcome>> {
+        let outcome = self.watches.0.queries.outcome_at(key, deployment, view);
+        let outcome = outcome.await;
+        if let Err(problem) = &outcome {
+            debug!(watch = %self.id, %problem, "watch update delayed");
+        }
+        outcome.ok()
+    }
+
+    /// The KiB to wait for when `bytes` do not fit. Includes headroom, to limit failed attempts.
+    fn with_more(&self, bytes: u64) -> u32 {
+        let most = self.watches.0.room_kib / 2;
+        kib_of(bytes).saturating_mul(2).min(most)
+    }
+
+    /// Whether `bytes` of results may be held while other queries are evaluated.
+    fn is_little(&self, bytes: u64, held: &Option<OwnedSemaphorePermit>) -> bool {
+        let held = held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let part = self.watches.0.room_kib / EARLY_PART;
+        kib_of(bytes) <= part || kib_of(bytes) as usize <= held
+    }
+
+    /// Ends the watch if an update would exceed the size limit.
+    fn fits(&self, bytes: u64) -> Result<(), End> {
+        let most = self.watches.0.limits.step;
+        match bytes > most {
+            true => Err(End::Failed(Box::new(too_large(most)))),
+            false => Ok(()),
+        }
+    }
+
+    /// Builds the update from the complete set of outcomes.
+    fn finish(
+        &mut self,
+        (at, revision): (u64, Revision),
+        deployment: &Arc<str>,
+        made: PendingUpdate,
+    ) -> Result<Attempt, End> {
+        let PendingUpdate {
+            news,
+            same,
+            mut room,
+        } = made;
+        let inner = &self.watches.0;
+        let mut registry = inner.queries.registry();
+        // The watch's queries may have changed meanwhile.
+        let changes = registry.hub.changes(self.id.number, &news);
+        let bytes = changes.iter().map(|told| told.outcome.size).sum();
+        if let Err(kib) = self.hold(&mut room, bytes)? {
+            return Ok(Attempt::Room(kib));
+        }
+        let room = room.and_then(|mut room| room.split(kib_of(bytes) as usize));
+        let room = room.filter(|room| room.num_permits() > 0);
+        let first = registry.hub.reached(self.id.number).is_none();
+        registry.hub.still(self.id.number, at, &same);
+        let reached = registry.hub.settle(self.id.number, at, revision, &news);
+        drop(registry);
+        let revision = revision.max(reached);
+        let mut frame = Frame::default();
+        let before = self.deployment.replace(deployment.clone());
+        let reloaded = before.is_some_and(|before| before != *deployment);
+        if reloaded {
+            frame = frame.reload(deployment);
+        }
+        let frame = match (changes.is_empty(), first || reloaded) {
+            (true, false) => return Ok(Attempt::Nothing),
+            (true, true) => frame.and_same(revision),
+            // Start from the last revision sent: the client is not notified of revisions that
+            // changed nothing for it.
+            (false, _) => frame.step(self.outbox.told(), revision, &changes),
+        };
+        Ok(Attempt::Step(frame, room))
+    }
+
+    /// Grows `room` to cover `bytes` of results. If that is not possible now, returns the KiB to
+    /// wait for.
+    fn hold(
+        &self,
+        room: &mut Option<OwnedSemaphorePermit>,
+        bytes: u64,
+    ) -> Result<Result<(), u32>, End> {
+        self.fits(bytes)?;
+        let inner = &self.watches.0;
+        let kib = kib_of(bytes);
+        let has = room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let lacks = kib.saturating_sub(u32::try_from(has).unwrap_or(u32::MAX));
+        if lacks == 0 {
+            return Ok(Ok(()));
+        }
+        let Ok(more) = inner.room.clone().try_acquire_many_owned(lacks) else {
+            return Ok(Err(self.with_more(bytes)));
+        };
+        match room {
+            Some(room) => room.merge(more),
+            None => *room = Some(more),
+        }
+        Ok(Ok(()))
+    }
+}
+
+/// Converts bytes to KiB, rounding up.
+fn kib_of(bytes: u64) -> u32 {
+    u32::try_from(bytes.div_ceil(1024)).unwrap_or(u32::MAX)
+}
+
+fn too_large(most: u64) -> Problem {
+    Problem::new(
+        413,
+        code::TOO_LARGE,
+        "Too large",
+        format!(
+            "the changed results exceed the limit of {most} bytes for one watch update; watch \
+             fewer queries or paginate them"
+        ),
+    )
+    .setting("FLOWER_LIMIT_WATCH_STEP")
+}

@@ -1,0 +1,158 @@
+//! Starts and stops a whole node. The ports open first, so that health checks work while the data
+//! loads. Consensus and the client services follow.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use flower_api::sizing::MemoryPlan;
+
+use crate::{
+    config::WriteOptions,
+    env::{Env, Fatal},
+    group::service::{ServeSettings, Service},
+    host::footprint::Meter,
+    http::{
+        Front,
+        auth::{Api, Tokens},
+    },
+    metrics::Metrics,
+};
+
+use super::lifecycle::{Node, NodeSettings};
+
+/// How long calls may still run once the ports are closing.
+const CLOSE_LIMIT: Duration = Duration::from_secs(10);
+
+/// The inputs for starting a node.
+pub struct Parts {
+    /// The node's environment.
+    pub env: Env,
+    /// Directory, peer and name settings. Without a client address, the node advertises the client
+    /// port's bound address.
+    pub node: NodeSettings,
+    /// Settings for serving clients.
+    pub serve: ServeSettings,
+    /// Where the client port listens.
+    pub client: SocketAddr,
+    /// Where the admin port listens.
+    pub admin: SocketAddr,
+    /// The accepted tokens.
+    pub tokens: Arc<Tokens>,
+    /// Counters.
+    pub metrics: Arc<Metrics>,
+    /// Measures the process.
+    pub meter: Meter,
+    /// How the memory limit was split, if there is one.
+    pub plan: Option<MemoryPlan>,
+}
+
+/// A running node.
+pub struct Running {
+    env: Env,
+    front: Front,
+    node: Node,
+    service: Option<Service>,
+    client: SocketAddr,
+    admin: SocketAddr,
+}
+
+impl Running {
+    /// Starts a node, and returns once its data directory is open. Whether it serves depends on the
+    /// directory's state.
+    ///
+    /// # Errors
+    /// When a port is taken, the disk fails, or the directory is of another group or version.
+    pub async fn start(parts: Parts) -> Result<Self, Fatal> {
+        Self::start_with(parts, WriteOptions::default()).await
+    }
+
+    /// Like [`Self::start`], with options for the write path.
+    pub async fn start_with(mut parts: Parts, options: WriteOptions) -> Result<Self, Fatal> {
+        parts.env.probe = parts.metrics.clone();
+        let env = &parts.env.clone();
+        let front = Front::new(
+            env,
+            parts.tokens,
+            parts.metrics.clone(),
+            parts.serve.clone(),
+        );
+        let admin = front.listen(Api::Admin, parts.admin).await?;
+        let client = front.listen(Api::Client, parts.client).await?;
+        let name = parts.node.name.clone();
+        if parts.node.client_address.is_empty() {
+            parts.node.client_address = client.to_string();
+        }
+        let node = Node::open(env, parts.node).await?;
+        let service = node.consensus().map(|consensus| {
+            let (metrics, meter) = (&parts.metrics, parts.meter);
+            let (serve, plan) = (parts.serve, parts.plan);
+            Service::start_with(
+                env,
+                consensus,
+                (serve, options),
+                &name,
+                metrics,
+                meter,
+                plan,
+            )
+        });
+        if let Some(copied) = node.copied() {
+            front.allow_fork(copied.clone());
+        }
+        match &service {
+            Some(service) => front.run(service.clone()),
+            None => front.break_down(node.identity()),
+        }
+        info!(%client, %admin, name, "listening");
+        Ok(Self {
+            env: parts.env,
+            front,
+            node,
+            service,
+            client,
+            admin,
+        })
+    }
+
+    /// The node's HTTP front end.
+    pub fn front(&self) -> &Front {
+        &self.front
+    }
+
+    /// The node.
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// The client services; `None` if the data directory is broken.
+    pub fn service(&self) -> Option<&Service> {
+        self.service.as_ref()
+    }
+
+    /// Where the client port listens.
+    pub fn client(&self) -> SocketAddr {
+        self.client
+    }
+
+    /// Where the admin port listens.
+    pub fn admin(&self) -> SocketAddr {
+        self.admin
+    }
+
+    /// Shuts down gracefully: transfers leadership, drains clients and calls, then makes all
+    /// applied entries durable.
+    ///
+    /// # Errors
+    /// When the node had failed, or the disk fails at the end.
+    pub async fn stop(self) -> Result<(), Fatal> {
+        self.front.prepare_stop().await;
+        self.front.close(CLOSE_LIMIT).await;
+        if let Some(service) = &self.service {
+            service.backups.flush().await;
+        }
+        match self.node.consensus() {
+            Some(consensus) => consensus.shutdown().await?,
+            None => self.env.tasks.stop(),
+        }
+        self.env.tasks.failure().map_or(Ok(()), Err)
+    }
+}

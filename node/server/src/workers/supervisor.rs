@@ -1,0 +1,202 @@
+//! The task that wakes workers and enforces time limits, and the loop that workers run.
+
+use std::{
+    panic::{AssertUnwindSafe, catch_unwind},
+    sync::atomic::Ordering,
+    time::Duration,
+};
+
+use flower_api::wire::Problem;
+
+use super::{
+    Isolates, LOAD_FACTOR, Workers,
+    pool::{Done, Pool},
+    problems::{no_worker, not_loaded, panicked, stopping},
+};
+use crate::env::{Fatal, Fut, LaneId, LaneLocal, Mono};
+
+/// How long an interrupted call has to report where it was before its caller gets an error.
+const INTERRUPT_GRACE: Duration = Duration::from_millis(100);
+/// Call time limits after which an interrupted thread counts as stuck. A single native operation
+/// on the largest integers or strings can take seconds.
+const GRACE_FACTOR: u64 = 10;
+
+type Failures = Vec<(Done, Box<Problem>)>;
+
+/// Closes the pool when the supervisor is dropped: queued jobs refer back to it and would leak.
+struct Closer(Workers);
+
+impl Closer {
+    fn close(&self) -> Vec<super::pool::Job> {
+        let mut pool = self.0.0.pool.lock();
+        pool.closed = true;
+        pool.remove(|_| true)
+    }
+}
+
+impl Drop for Closer {
+    fn drop(&mut self) {
+        self.close();
+    }
+}
+
+impl Workers {
+    pub(super) async fn supervise(self) -> Result<(), Fatal> {
+        let (env, closer) = (&self.0.env, Closer(self.clone()));
+        let mut stop = std::pin::pin!(env.tasks.stopping());
+        let mut timer: Fut<'static, ()> = Box::pin(std::future::pending());
+        let mut armed = None;
+        loop {
+            tokio::select! {
+                biased;
+                () = &mut stop => break,
+                () = &mut timer, if armed.is_some() => armed = None,
+                // Lets the other ready connections queue their calls, so that one wake-up
+                // serves them all.
+                () = self.0.changed.notified() => tokio::task::yield_now().await,
+            }
+            if let Some(at) = self.check(armed).filter(|at| Some(*at) != armed) {
+                (timer, armed) = (env.clock.sleep_until(at), Some(at));
+            }
+        }
+        for job in closer.close() {
+            (job.done)(Err(Box::new(stopping())));
+        }
+        Ok(())
+    }
+
+    /// Does everything that is due. Returns the time of the next check, `armed` at the latest.
+    fn check(&self, armed: Option<Mono>) -> Option<Mono> {
+        let mut pool = self.0.pool.lock();
+        let now = self.0.env.clock.mono();
+        let expired = pool.expire(now).into_iter();
+        let mut failures: Failures = expired.map(|job| (job.done, no_worker().into())).collect();
+        let limits =
+            (0..pool.workers.len()).filter_map(|w| self.enforce(&mut pool, w, now, &mut failures));
+        let due = limits.chain(armed).min();
+        let mut woken = Vec::new();
+        while let Some((_, worker)) = pool.next_wake(now).filter(|(at, _)| *at <= now) {
+            pool.wake(worker, now);
+            woken.push((worker, pool.workers[worker].generation));
+        }
+        let checks = [pool.first_deadline, pool.foreseen_check(now)];
+        pool.check_at = checks.into_iter().flatten().min();
+        pool.advance_check(due, now);
+        let next = pool.check_at;
+        drop(pool);
+        for (worker, generation) in woken {
+            let workers = self.clone();
+            let drain = move |local: &mut LaneLocal| workers.drain(worker, generation, local);
+            let lane = LaneId::Worker(worker as u32);
+            if let Err(error) = self.0.env.lanes.submit(lane, Box::new(drain)) {
+                self.0.env.tasks.fail(Fatal::new(error.to_string()));
+            }
+        }
+        for (done, problem) in failures {
+            done(Err(problem));
+        }
+        next
+    }
+
+    /// Interrupts an overdue call, then fails it, then replaces its thread. Returns the time of
+    /// the next of these steps.
+    fn enforce(
+        &self,
+        pool: &mut Pool,
+        worker: usize,
+        now: Mono,
+        failures: &mut Failures,
+    ) -> Option<Mono> {
+        let call = pool.workers[worker].running.as_mut()?;
+        let times = |factor| self.0.limits.wall_ms.saturating_mul(factor);
+        let Some((at, problem)) = &call.interrupted else {
+            let (loading, since) = *self.0.states[worker].loading.lock();
+            let (ms, passed) = match loading && times(LOAD_FACTOR) > call.wall.ms {
+                true => (times(LOAD_FACTOR), not_loaded as fn(u64) -> Problem),
+                false => (call.wall.ms, call.wall.passed),
+            };
+            let due = call.started.max(since) + Duration::from_millis(ms);
+            if now < due {
+                // Loading may end at any moment, which starts the shorter limit.
+                return Some(due.min(now + Duration::from_millis(call.wall.ms)));
+            }
+            call.interrupt.store(true, Ordering::Relaxed);
+            call.interrupted = Some((now, Box::new(passed(ms))));
+            return Some(now + INTERRUPT_GRACE);
+        };
+        if now < *at + INTERRUPT_GRACE {
+            return Some(*at + INTERRUPT_GRACE);
+        }
+        failures.extend(call.done.take().map(|done| (done, problem.clone())));
+        let stuck = *at + INTERRUPT_GRACE + Duration::from_millis(times(GRACE_FACTOR));
+        if now < stuck {
+            return Some(stuck);
+        }
+        self.abandon(pool, worker);
+        None
+    }
+
+    fn abandon(&self, pool: &mut Pool, worker: usize) {
+        let bundle = self.0.states[worker].bundle.lock().take();
+        error!(
+            worker,
+            ?bundle,
+            "replacing a worker that is stuck in a call"
+        );
+        pool.penalised.extend(bundle);
+        let state = &mut pool.workers[worker];
+        (state.awake, state.running) = (false, None);
+        state.generation += 1;
+        self.0.env.lanes.replace(LaneId::Worker(worker as u32));
+        self.0.stuck.fetch_add(1, Ordering::Relaxed);
+        if self.0.env.lanes.abandoned() >= self.0.states.len().div_ceil(2).max(2) {
+            self.0.exhausted.notify_one();
+        }
+    }
+
+    /// Runs jobs on a worker's thread until none is left for it.
+    fn drain(&self, worker: usize, generation: u64, local: &mut LaneLocal) {
+        let (clock, state) = (&self.0.env.clock, &self.0.states[worker]);
+        loop {
+            let now = clock.mono();
+            let mut pool = self.0.pool.lock();
+            let started = pool.start(worker, now);
+            let due = started
+                .as_ref()
+                .map(|(.., wall)| now + Duration::from_millis(wall.ms));
+            self.reschedule(pool, due, now);
+            let Some((work, deadline, _)) = started else {
+                return;
+            };
+            state.apply_reset(local);
+            let isolates = local.get_or_insert_with(|| {
+                Isolates::new(
+                    self.0.limits,
+                    state.clone(),
+                    clock.clone(),
+                    self.0.entropy.clone(),
+                )
+            });
+            let output = catch_unwind(AssertUnwindSafe(|| work(isolates, &deadline)));
+            let Some(call) = self.0.pool.lock().finish(worker, generation, clock.mono()) else {
+                return;
+            };
+            isolates.settle();
+            if output.is_err() {
+                local.clear();
+            }
+            let result = match call.interrupted {
+                None => output.map_err(|_| Box::new(panicked())),
+                Some((_, mut problem)) => {
+                    if let Some(detail) = state.stopped.lock().take() {
+                        problem.detail = format!("{detail}; nothing was written");
+                    }
+                    Err(problem)
+                }
+            };
+            if let Some(done) = call.done {
+                done(result);
+            }
+        }
+    }
+}
