@@ -2,8 +2,13 @@
 #   docker build --target flower -t flowerdb.dev/flower:0.2.0 .
 #   docker build --target flower-operator -t flowerdb.dev/flower-operator:0.2.0 .
 
-FROM rust:1.95-bookworm AS build
+ARG RUST_IMAGE=docker.io/library/rust:1.95.0-bookworm
+ARG RUNTIME_IMAGE=docker.io/library/debian:bookworm-slim
+
+FROM ${RUST_IMAGE} AS build
 ARG TARGETARCH
+# Additional arguments for `cargo build`.
+ARG CARGO_ARGS=""
 WORKDIR /src
 COPY . .
 # Only these two packages: building the whole workspace would enable the test hooks.
@@ -13,11 +18,13 @@ RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/
     if [ -f .cargo/flower.profdata ]; then \
         set -- --config 'build.rustflags=["-Cprofile-use=/src/.cargo/flower.profdata"]'; \
     fi \
-    && cargo build --locked --release --config .cargo/release.toml "$@" --bins -p flower-node -p flower-operator \
+    && cargo build --locked --release --config .cargo/release.toml "$@" ${CARGO_ARGS} \
+        --bins -p flower-node -p flower-operator \
     && install -D --strip -t /out target/release/flower target/release/flower-operator
 
-FROM debian:bookworm-slim AS runtime
-LABEL org.opencontainers.image.licenses="Apache-2.0" \
+FROM ${RUNTIME_IMAGE} AS runtime
+LABEL org.opencontainers.image.version="0.2.0" \
+      org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.url="https://flowerdb.dev"
 RUN install -d -o 65532 -g 65532 /var/lib/flower
 USER 65532:65532
