@@ -1,4 +1,5 @@
-//! Checks of the charts and the generated files without a cluster: drift, lint, goldens, alert rules.
+//! Checks of the charts and the generated files without a cluster: drift, versions, lint, goldens
+//! and alert rules.
 
 use anyhow::{Context, Result, ensure};
 use futures::future::BoxFuture;
@@ -14,6 +15,7 @@ use crate::suite::golden;
 pub fn checks(paths: &Paths) -> Vec<(&'static str, BoxFuture<'_, Result<String>>)> {
     vec![
         ("crd-drift", Box::pin(crd_drift()) as BoxFuture<'_, _>),
+        ("versions", Box::pin(crate::version::check())),
         ("helm-lint", Box::pin(lint(paths))),
         ("helm-templates", Box::pin(templates(paths))),
         ("alert-rules", Box::pin(alert_rules())),

@@ -1,11 +1,13 @@
 //! Checks that need no cluster, grouped by test tier.
 
+use std::path::Path;
+
 use anyhow::{Context, Result};
 use tokio::process::Command;
 
 use crate::host::on_path;
 use crate::paths::root;
-use crate::run::{output, show};
+use crate::run::{output, run, show};
 
 const TEST: &str = "cargo test --quiet --workspace --no-fail-fast";
 /// Like every build here, it selects the whole workspace, so that all share one set of features.
@@ -131,12 +133,30 @@ pub fn policies() -> Vec<Check> {
     ]
 }
 
-/// Checks that installed packages work outside the checkout.
+/// Checks that installed packages work outside the checkout, and that released Rust paths compile.
 pub fn packaging() -> Vec<Check> {
     vec![
         Check::new("npm-pack", "node/tests/types/packed"),
         Check::new("cargo-install", "e2e/packaging/cargo-install"),
+        Check::new(
+            "rust-paths",
+            "cargo build --quiet --workspace --lib --features flower-released-paths/check",
+        ),
     ]
+}
+
+/// Builds with tools from Debian, which need root.
+pub fn platforms() -> Vec<Check> {
+    vec![
+        Check::new("dockerfile", "e2e/packaging/dockerfile"),
+        Check::new("arm64", "e2e/packaging/arm64"),
+    ]
+}
+
+/// Checks those files of a release that need no cluster.
+pub async fn release_files(folder: &Path) -> Result<String> {
+    let printed = run(root().join("e2e/packaging/release-files"), &[folder]).await?;
+    Ok(printed.trim().to_owned())
 }
 
 /// The long searches of `--all`. They run beside the cluster tests, at the lowest priority.

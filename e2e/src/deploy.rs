@@ -119,7 +119,7 @@ pub async fn helm(paths: &Paths, args: &[&str]) -> Result<String> {
 }
 
 /// Installs or updates both charts. The image digest on the pods restarts an operator whose image
-/// changed under the same tag.
+/// changed under the same tag. Helm adopts any objects that a test installed without it.
 pub async fn charts(paths: &Paths) -> Result<()> {
     let charts = root().join("charts");
     install(paths, CRDS, &charts.join(CRDS), &[]).await?;
@@ -132,15 +132,27 @@ pub async fn charts(paths: &Paths) -> Result<()> {
         digest(OPERATOR)?
     );
     let values = [&*image, &Flavor::Test.helm_values()];
-    install(paths, OPERATOR, &charts.join(OPERATOR), &values).await
+    let chart = charts.join(OPERATOR);
+    upgrade(paths, OPERATOR, &chart, &values, &["--take-ownership"]).await
 }
 
 /// Installs or upgrades a release with exactly these values, and waits for it.
 pub async fn install(paths: &Paths, release: &str, chart: &Path, values: &[&str]) -> Result<()> {
+    upgrade(paths, release, chart, values, &[]).await
+}
+
+async fn upgrade(
+    paths: &Paths,
+    release: &str,
+    chart: &Path,
+    values: &[&str],
+    flags: &[&str],
+) -> Result<()> {
     let chart = chart.display().to_string();
     let mut args = vec!["upgrade", "--install", release, &chart, "--reset-values"];
     args.extend(["--namespace", OPERATOR_NAMESPACE, "--create-namespace"]);
     args.extend(["--wait", "--timeout", "3m"]);
+    args.extend(flags);
     args.extend(values.iter().flat_map(|value| ["--set-string", value]));
     helm(paths, &args).await.map(drop)
 }

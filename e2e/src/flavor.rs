@@ -1,4 +1,4 @@
-//! The builds that go into images: release, test, and the previous release.
+//! The builds that go into images: release, test, and earlier releases.
 
 use std::path::{Path, PathBuf};
 
@@ -12,8 +12,12 @@ use crate::run::{run_in, show};
 /// Cargo arguments for release images and benchmarks.
 pub(crate) const RELEASE: [&str; 3] = ["--release", "--config", ".cargo/release.toml"];
 
-/// The released commit that clusters must be able to upgrade from.
-const PREVIOUS: &str = "ae76e98";
+/// Cargo arguments that select the packages of a release.
+pub const RELEASED_PACKAGES: [&str; 3] = [
+    "--package=flower-node",
+    "--package=flower-operator",
+    "--package=kubectl-flower",
+];
 
 /// For each test hook, a binary and a string that it contains only when the hook is compiled in.
 const TEST_HOOKS: [(&str, &str); 3] = [
@@ -29,16 +33,16 @@ pub enum Flavor {
     Release,
     /// For cluster tests: the workspace's debug build, with test hooks.
     Test,
-    /// The previous release, from git history.
-    Previous,
+    /// An earlier release, built from this commit in git history.
+    Previous(&'static str),
 }
 
 impl Flavor {
     fn tag(self) -> &'static str {
         match self {
-            Self::Release => env!("CARGO_PKG_VERSION"),
+            Self::Release => crate::version::VERSION,
             Self::Test => "test",
-            Self::Previous => PREVIOUS,
+            Self::Previous(commit) => commit,
         }
     }
 
@@ -63,7 +67,7 @@ impl Flavor {
     /// The source tree.
     pub fn source(self) -> PathBuf {
         match self {
-            Self::Previous => target().join(PREVIOUS),
+            Self::Previous(commit) => target().join(commit),
             _ => root(),
         }
     }
@@ -71,7 +75,6 @@ impl Flavor {
     /// Builds the binaries and returns their folder.
     pub async fn compile(self) -> Result<PathBuf> {
         heading(&format!("Building the binaries for tag {}", self.tag()));
-        let shipped = ["-p", "flower-node", "-p", "flower-operator"];
         let mut cargo = Command::new("cargo");
         cargo
             .args(["build", "--locked", "--bins"])
@@ -83,7 +86,7 @@ impl Flavor {
                 cargo
                     .args(RELEASE)
                     .args(crate::pgo::optimized())
-                    .args(shipped);
+                    .args(RELEASED_PACKAGES);
                 target().join("release")
             }
             Self::Test => {
@@ -91,10 +94,11 @@ impl Flavor {
                 cargo.arg("--workspace");
                 target().join("debug")
             }
-            Self::Previous => {
-                check_out(&self.source()).await?;
+            Self::Previous(commit) => {
+                check_out(commit, &self.source()).await?;
                 cargo.env("RUSTFLAGS", "--cfg tokio_unstable");
-                cargo.args(shipped).args(["--target-dir", "target"]);
+                cargo.args(["-p", "flower-node", "-p", "flower-operator"]);
+                cargo.args(["--target-dir", "target"]);
                 self.source().join("target/debug")
             }
         };
@@ -103,29 +107,32 @@ impl Flavor {
             Self::Release => check_hooks(&binaries, false).await?,
             // Proves that the release check would find the hooks.
             Self::Test => check_hooks(&binaries, true).await?,
-            Self::Previous => {}
+            Self::Previous(_) => {}
         }
         Ok(binaries)
     }
 }
 
-async fn check_out(folder: &Path) -> Result<()> {
+async fn check_out(commit: &str, folder: &Path) -> Result<()> {
     std::fs::create_dir_all(folder)?;
     let archive = folder.with_extension("tar").display().to_string();
     run_in(
         &root(),
         &[],
         "git",
-        &["archive", "--output", &archive, PREVIOUS],
+        &["archive", "--output", &archive, commit],
     )
     .await
-    .context("cannot read the previous release from git history; run `git fetch --unshallow`")?;
+    .with_context(|| {
+        format!("cannot read {commit} from git history; run `git fetch --unshallow`")
+    })?;
     run_in(folder, &[], "tar", &["-xf", &archive])
         .await
         .map(drop)
 }
 
-async fn check_hooks(binaries: &Path, expected: bool) -> Result<()> {
+/// Checks that the binaries contain all test hooks, or none.
+pub async fn check_hooks(binaries: &Path, expected: bool) -> Result<()> {
     for (binary, marker) in TEST_HOOKS {
         let file = binaries.join(binary);
         let grep = Command::new("grep")

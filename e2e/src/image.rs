@@ -19,26 +19,25 @@ const USER: &str = "65532:65532";
 /// The public CAs, for backup stores behind HTTPS.
 const ROOT_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
 
-/// An image to build: its name, package and binary.
-struct Wanted {
-    name: &'static str,
-    binary: &'static str,
+/// An image of one binary.
+pub struct Image {
+    /// The name of the image and of its binary.
+    pub name: &'static str,
     title: &'static str,
-    about: &'static str,
+    description: &'static str,
 }
 
-const WANTED: &[Wanted] = &[
-    Wanted {
+/// The images of a release.
+pub const IMAGES: [Image; 2] = [
+    Image {
         name: "flower",
-        binary: "flower",
         title: "Flower",
-        about: "A replicated application database",
+        description: "A replicated application database",
     },
-    Wanted {
+    Image {
         name: "flower-operator",
-        binary: "flower-operator",
         title: "Flower operator",
-        about: "Runs Flower clusters on Kubernetes",
+        description: "Runs Flower clusters on Kubernetes",
     },
 ];
 
@@ -50,17 +49,20 @@ pub async fn build_all(flavor: Flavor) -> Result<Vec<PathBuf>> {
     );
     let binaries = flavor.compile().await?;
     let mut archives = Vec::new();
-    for wanted in WANTED {
-        let binary = binaries.join(wanted.binary);
-        let name = format!("image {}", flavor.image(wanted.name));
-        step(&name, build(wanted, &binary, flavor)).await?;
-        archives.push(flavor.archive(wanted.name));
+    for image in IMAGES {
+        let (tag, archive) = (flavor.image(image.name), flavor.archive(image.name));
+        step(
+            &format!("image {tag}"),
+            image.pack(&binaries, &tag, &archive),
+        )
+        .await?;
+        archives.push(archive);
     }
     Ok(archives)
 }
 
 /// This host's architecture by its OCI name.
-fn architecture() -> &'static str {
+pub fn architecture() -> &'static str {
     match std::env::consts::ARCH {
         "x86_64" => "amd64",
         "aarch64" => "arm64",
@@ -68,64 +70,58 @@ fn architecture() -> &'static str {
     }
 }
 
-async fn build(wanted: &Wanted, binary: &Path, flavor: Flavor) -> Result<()> {
+/// The contents of a binary without its symbols.
+pub async fn stripped(binary: &Path) -> Result<Vec<u8>> {
     let work = tempfile::tempdir()?;
-    let stripped = work.path().join(wanted.binary);
-    run(
-        "strip",
-        &[
-            "-s",
-            "-o",
-            &stripped.display().to_string(),
-            &binary.display().to_string(),
-        ],
-    )
-    .await?;
+    let copy = work.path().join("stripped");
+    run("strip", &[Path::new("-s"), Path::new("-o"), &copy, binary]).await?;
+    Ok(std::fs::read(copy)?)
+}
 
-    let mut base = Layer::default();
-    base.text(
-        "etc/passwd",
-        &format!(
-            "root:x:0:0::/:/none\nflower:x:{}:{}::/:/none\n",
-            65532, 65532
-        ),
-    );
-    base.text("etc/group", "root:x:0:\nflower:x:65532:\n");
-    base.text("etc/nsswitch.conf", "hosts: files dns\n");
-    let roots = std::fs::read(ROOT_CAS)
-        .with_context(|| format!("cannot read {ROOT_CAS}; install ca-certificates"))?;
-    base.file(ROOT_CAS, roots, 0o644);
-    base.folder("tmp", 0o1777);
-    for library in libraries(binary).await? {
-        let content =
-            std::fs::read(&library).with_context(|| format!("reading {}", library.display()))?;
-        base.file(&library.to_string_lossy(), content, 0o755);
+impl Image {
+    /// Writes the image's archive, with its binary from the folder `binaries`.
+    pub async fn pack(&self, binaries: &Path, tag: &str, archive: &Path) -> Result<()> {
+        let binary = &binaries.join(self.name);
+        let mut base = Layer::default();
+        base.text(
+            "etc/passwd",
+            &format!(
+                "root:x:0:0::/:/none\nflower:x:{}:{}::/:/none\n",
+                65532, 65532
+            ),
+        );
+        base.text("etc/group", "root:x:0:\nflower:x:65532:\n");
+        base.text("etc/nsswitch.conf", "hosts: files dns\n");
+        let roots = std::fs::read(ROOT_CAS)
+            .with_context(|| format!("cannot read {ROOT_CAS}; install ca-certificates"))?;
+        base.file(ROOT_CAS, roots, 0o644);
+        base.folder("tmp", 0o1777);
+        for library in libraries(binary).await? {
+            let content = std::fs::read(&library)
+                .with_context(|| format!("reading {}", library.display()))?;
+            base.file(&library.to_string_lossy(), content, 0o755);
+        }
+        let mut own = Layer::default();
+        let entry = format!("/usr/bin/{}", self.name);
+        own.file(&entry, stripped(binary).await?, 0o755);
+
+        let labels = json!({
+            "org.opencontainers.image.title": self.title,
+            "org.opencontainers.image.description": self.description,
+            "org.opencontainers.image.version": crate::version::VERSION,
+            "org.opencontainers.image.licenses": env!("CARGO_PKG_LICENSE"),
+            "org.opencontainers.image.url": env!("CARGO_PKG_REPOSITORY"),
+            "org.opencontainers.image.vendor": "Flower",
+        });
+        let config = json!({
+            "User": USER,
+            "Entrypoint": [entry],
+            "WorkingDir": "/",
+            "Env": ["PATH=/usr/bin"],
+            "Labels": labels,
+        });
+        write_archive(archive, tag, &config, &[base, own])
     }
-    let mut own = Layer::default();
-    let entry = format!("/usr/bin/{}", wanted.binary);
-    own.file(&entry, std::fs::read(&stripped)?, 0o755);
-
-    let labels = json!({
-        "org.opencontainers.image.title": wanted.title,
-        "org.opencontainers.image.description": wanted.about,
-        "org.opencontainers.image.version": env!("CARGO_PKG_VERSION"),
-        "org.opencontainers.image.licenses": env!("CARGO_PKG_LICENSE"),
-        "org.opencontainers.image.url": env!("CARGO_PKG_REPOSITORY"),
-        "org.opencontainers.image.vendor": "Flower",
-    });
-    let config = json!({
-        "User": USER,
-        "Entrypoint": [entry],
-        "WorkingDir": "/",
-        "Env": ["PATH=/usr/bin"],
-        "Labels": labels,
-    });
-    write_archive(
-        &flavor.archive(wanted.name),
-        &flavor.image(wanted.name),
-        &config,
-        &[base, own],
-    )
 }
 
 /// The pod sandbox image, which has one static program.
@@ -195,8 +191,8 @@ impl Layer {
 }
 
 /// Adds an entry with fixed metadata, independent of the time and the machine.
-fn append(
-    to: &mut tar::Builder<Vec<u8>>,
+pub fn append(
+    to: &mut tar::Builder<impl std::io::Write>,
     path: &str,
     kind: tar::EntryType,
     mode: u32,

@@ -15,6 +15,7 @@ mod checks;
 mod cluster;
 mod collect;
 mod deploy;
+mod dist;
 mod down;
 mod flavor;
 mod flower;
@@ -37,6 +38,7 @@ mod steady;
 mod suite;
 mod tenant;
 mod tests;
+mod version;
 mod workload;
 
 /// Runs a local Kubernetes cluster, builds images and runs the test suites.
@@ -61,6 +63,8 @@ enum Command {
     Status,
     /// Build release images into `target/images`, and load them into the local cluster if it is up
     Images,
+    /// Build the files of a release into `target/dist`
+    Dist(dist::Options),
     /// Run the checks and the cluster tests; starts the local cluster if needed
     Test {
         /// List the cluster tests and exit
@@ -120,6 +124,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
                 println!("{}", archive.display());
             }
         }
+        Command::Dist(options) => dist::execute(&paths, &options).await?,
         Command::Test { list: true, .. } => {
             for test in tests::ALL {
                 println!(

@@ -1,23 +1,24 @@
 //! `cargo e2e test`: runs the checks and cluster tests, and prints a table of the results.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use tokio::sync::OnceCell;
 
 use crate::checks::{self, Check};
 use crate::cluster::{Cluster, Scene};
-use crate::flavor::Flavor;
 use crate::paths::{Paths, target};
 use crate::progress::{heading, note, step};
 use crate::report::{self, Outcome, Row};
 use crate::run::last_lines;
-use crate::{charts, collect, deploy, host, image, programs, status, tests};
+use crate::tests::Installs;
+use crate::{charts, collect, deploy, dist, host, image, programs, status, tests};
 
 /// Test selection.
 #[derive(clap::Args)]
 pub struct Options {
-    /// Also run the slow cluster tests, packaging, the upgrade, and long searches with fresh seeds
+    /// Also run the slow cluster tests, packaging, upgrades, and long searches with fresh seeds
     #[arg(long)]
     pub all: bool,
     /// Run only formatting, lints and the fast tests; needs no Kubernetes
@@ -26,6 +27,9 @@ pub struct Options {
     /// Fail instead of skipping tests that this host cannot run
     #[arg(long)]
     pub require_kubernetes: bool,
+    /// Run the `release-` tests on the files in this folder, instead of building them
+    #[arg(long, value_name = "DIR")]
+    pub dist: Option<PathBuf>,
     /// Run only the checks and tests whose name contains one of these
     pub filter: Vec<String>,
 }
@@ -40,6 +44,18 @@ impl Options {
         self.all || !self.filter.is_empty()
     }
 
+    /// The folder of the release under test. Unless one is given, it is built on first use.
+    async fn release(&self, paths: &Paths) -> Result<&Path> {
+        static BUILT: OnceCell<dist::Release> = OnceCell::const_new();
+        match &self.dist {
+            Some(folder) => Ok(folder),
+            None => Ok(&BUILT
+                .get_or_try_init(|| dist::build(paths, None))
+                .await?
+                .folder),
+        }
+    }
+
     /// The row of a test that this host cannot run.
     fn unavailable(&self, name: &str, why: &str) -> Row {
         let mut row = skipped(name, why);
@@ -52,6 +68,8 @@ impl Options {
 
 /// The row of the check that `down` leaves nothing behind.
 const LEFTOVERS: &str = "down-leaves-nothing";
+/// The row of the check of a release's files.
+const RELEASE_FILES: &str = "release-files";
 const ONLY_WITH_ALL: &str = "runs with --all";
 
 /// How long one cluster test may take.
@@ -92,16 +110,7 @@ async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
             None => rows.push(timed(name, work).await),
         }
     }
-    let extended = Vec::from_iter(checks::policies().into_iter().chain(checks::packaging()));
-    if options.extended() {
-        rows.extend(run_checks(options, extended).await);
-    } else {
-        rows.extend(
-            extended
-                .iter()
-                .map(|check| skipped(check.name, ONLY_WITH_ALL)),
-        );
-    }
+    rows.extend(extended_checks(paths, options, unfit.as_deref()).await);
     let (chosen, left_out): (Vec<_>, Vec<_>) = tests::ALL
         .iter()
         .filter(|test| options.wants(test.name))
@@ -118,7 +127,7 @@ async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
                 .iter()
                 .map(|test| options.unavailable(test.name, why))
                 .collect(),
-            None => cluster_tests(paths, &chosen).await,
+            None => cluster_tests(paths, options, &chosen).await,
         }
     };
     let searches = run_checks(options, fresh.map(checks::searches).unwrap_or_default());
@@ -130,6 +139,32 @@ async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
             .map(|test| skipped(test.name, ONLY_WITH_ALL)),
     );
     Ok(rows)
+}
+
+/// Runs the checks of policies and packaging, which are outside the default suite.
+async fn extended_checks(paths: &Paths, options: &Options, unfit: Option<&str>) -> Vec<Row> {
+    let portable = Vec::from_iter(checks::policies().into_iter().chain(checks::packaging()));
+    let platforms = checks::platforms();
+    if !options.extended() {
+        let names = portable.iter().chain(&platforms).map(|check| check.name);
+        let names = names.chain([RELEASE_FILES]);
+        return names.map(|name| skipped(name, ONLY_WITH_ALL)).collect();
+    }
+    let mut rows = run_checks(options, portable).await;
+    for check in platforms
+        .into_iter()
+        .filter(|check| options.wants(check.name))
+    {
+        rows.push(match unfit {
+            Some(why) => options.unavailable(check.name, why),
+            None => timed(check.name, check.run()).await,
+        });
+    }
+    if options.wants(RELEASE_FILES) {
+        let work = async { checks::release_files(options.release(paths).await?).await };
+        rows.push(timed(RELEASE_FILES, work).await);
+    }
+    rows
 }
 
 /// Runs the source checks and Rust tests. Many tests mostly wait, so the lints and the build of
@@ -162,7 +197,7 @@ async fn run_checks(options: &Options, checks: Vec<Check>) -> Vec<Row> {
 }
 
 /// Brings the cluster up to date and runs tests on it.
-async fn cluster_tests(paths: &Paths, chosen: &[&tests::Test]) -> Vec<Row> {
+async fn cluster_tests(paths: &Paths, options: &Options, chosen: &[&tests::Test]) -> Vec<Row> {
     if chosen.is_empty() {
         return Vec::new();
     }
@@ -171,7 +206,7 @@ async fn cluster_tests(paths: &Paths, chosen: &[&tests::Test]) -> Vec<Row> {
     for test in chosen {
         if up {
             heading(&format!("{}: {}", test.name, test.what));
-            rows.push(timed(test.name, one(paths, test)).await);
+            rows.push(timed(test.name, one(paths, options, test)).await);
         } else {
             rows.push(skipped(test.name, "the cluster did not start"));
         }
@@ -204,11 +239,16 @@ async fn bring_up(paths: &Paths) -> Result<String> {
 }
 
 /// Runs one test in its own namespace, and saves diagnostics if it fails.
-async fn one(paths: &Paths, test: &tests::Test) -> Result<String> {
+async fn one(paths: &Paths, options: &Options, test: &tests::Test) -> Result<String> {
     // Built outside the test's time limit.
-    let flavors: &[Flavor] = tests::extra_images(test);
-    for flavor in flavors {
-        deploy::import(paths, &image::build_all(*flavor).await?).await?;
+    match test.installs() {
+        Installs::Nothing => {}
+        Installs::Images(flavors) => {
+            for flavor in flavors {
+                deploy::import(paths, &image::build_all(flavor).await?).await?;
+            }
+        }
+        Installs::Release => tests::release::stage(paths, options.release(paths).await?).await?,
     }
     let cluster = Cluster::connect(paths).await?;
     let scene = Scene::open(&cluster, &format!("e2e-{}", test.name)).await?;
@@ -231,7 +271,7 @@ async fn one(paths: &Paths, test: &tests::Test) -> Result<String> {
             note(&format!("cannot repair the cluster: {why:#}"));
         }
     }
-    if !flavors.is_empty() {
+    if test.installs() != Installs::Nothing {
         deploy::charts(paths)
             .await
             .context("reinstalling the test operator")?;

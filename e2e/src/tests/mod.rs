@@ -43,7 +43,7 @@ mod quarter_hour;
 mod rbac;
 mod recover;
 mod refusals;
-mod release;
+pub mod release;
 mod restarts;
 mod scales;
 mod secrets;
@@ -79,12 +79,27 @@ impl std::fmt::Display for Unavailable {
 
 impl std::error::Error for Unavailable {}
 
-/// The images that a test installs in place of the test images.
-pub fn extra_images(test: &Test) -> &'static [Flavor] {
-    match test.name {
-        name if name == release::TEST.name => &[Flavor::Release],
-        name if name == upgrade::TEST.name => &[Flavor::Release, Flavor::Previous],
-        _ => &[],
+/// What a test installs.
+#[derive(PartialEq, Eq)]
+pub enum Installs {
+    /// Nothing: it uses the test images.
+    Nothing,
+    /// These builds of the images, with their charts.
+    Images([Flavor; 2]),
+    /// The files of `cargo e2e dist`.
+    Release,
+}
+
+impl Test {
+    /// What the test installs in place of the test images.
+    pub fn installs(&self) -> Installs {
+        if [release::CHARTS.name, release::PLAIN.name].contains(&self.name) {
+            return Installs::Release;
+        }
+        match self.name.strip_prefix("upgrade-") {
+            Some(commit) => Installs::Images([Flavor::Release, Flavor::Previous(commit)]),
+            None => Installs::Nothing,
+        }
     }
 }
 
@@ -151,8 +166,10 @@ pub const ALL: &[Test] = &[
     faults::OPERATORS,
     faults::API_GONE,
     dns_outage::TEST,
-    release::TEST,
-    upgrade::TEST,
+    release::CHARTS,
+    release::PLAIN,
+    upgrade::FROM_AE76E98,
+    upgrade::FROM_26CF4D7,
     recover::VOLUMES,
     recover::NODES,
     etcd_restored::TEST,

@@ -1,5 +1,6 @@
-//! Release images, installed from packaged charts with default values, serve the example.
+//! The files of a release, copied out of the checkout, install Flower and serve their example.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -7,45 +8,88 @@ use serde_json::json;
 
 use super::Test;
 use crate::cluster::Scene;
-use crate::deploy::{CRDS, OPERATOR, OPERATOR_NAMESPACE, helm, install};
+use crate::deploy::{self, CRDS, OPERATOR, OPERATOR_NAMESPACE, helm, install};
+use crate::dist::{MANIFEST, binaries_name, chart_name, image_name};
 use crate::flavor::Flavor;
 use crate::flower::Flower;
-use crate::paths::root;
+use crate::image::IMAGES;
+use crate::paths::Paths;
+use crate::programs;
+use crate::run::{run, run_in};
 use crate::workload::Caller;
 
-/// The test.
-pub const TEST: Test = Test {
-    name: "release-install",
+/// Installation with Helm.
+pub const CHARTS: Test = Test {
+    name: "release-charts",
     in_ci: false,
-    what: "release images installed from `helm package` archives serve the orders example",
-    run: |scene| Box::pin(run(scene)),
+    what: "a release's images and charts serve its orders example, also through its kubectl plugin",
+    run: |scene| Box::pin(charts(scene)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let paths = &scene.cluster.paths;
-    let uninstall = ["uninstall", OPERATOR, "--namespace", OPERATOR_NAMESPACE];
-    helm(
-        paths,
-        &[&uninstall[..], &["--wait", "--cascade=foreground"]].concat(),
-    )
-    .await?;
-    let folder = tempfile::tempdir()?;
-    for chart in [CRDS, OPERATOR] {
-        let source = root().join("charts").join(chart).display().to_string();
-        let destination = folder.path().display().to_string();
-        helm(paths, &["package", &source, "--destination", &destination]).await?;
-        let package = format!("{chart}-{}.tgz", env!("CARGO_PKG_VERSION"));
-        install(paths, chart, &folder.path().join(package), &[]).await?;
+/// Installation without Helm.
+pub const PLAIN: Test = Test {
+    name: "release-manifest",
+    in_ci: false,
+    what: "a release's images and install.yaml serve its orders example, also through its kubectl plugin",
+    run: |scene| Box::pin(manifest(scene)),
+};
+
+fn folder(paths: &Paths) -> PathBuf {
+    paths.state().join("release")
+}
+
+/// Copies a release into the state folder, unpacks its binaries and imports its images.
+pub async fn stage(paths: &Paths, release: &Path) -> Result<()> {
+    let folder = folder(paths);
+    if folder.exists() {
+        std::fs::remove_dir_all(&folder)?;
     }
-    let example = root()
-        .join("docs/examples/orders.yaml")
-        .display()
-        .to_string();
+    run("cp", &[Path::new("-RH"), release, &folder]).await?;
+    let binaries = format!("{}.tar.gz", binaries_name());
+    run_in(&folder, &[], "tar", &["-xzf", &binaries]).await?;
+    let images = IMAGES.map(|image| folder.join(image_name(image.name)));
+    deploy::import(paths, &images).await
+}
+
+async fn charts(scene: Scene) -> Result<String> {
+    let paths = &scene.cluster.paths;
+    uninstall_operator(paths).await?;
+    for chart in [CRDS, OPERATOR] {
+        install(paths, chart, &folder(paths).join(chart_name(chart)), &[]).await?;
+    }
+    serve_example(&scene).await
+}
+
+async fn manifest(scene: Scene) -> Result<String> {
+    let cluster = &scene.cluster;
+    uninstall_operator(&cluster.paths).await?;
+    let file = folder(&cluster.paths).join(MANIFEST).display().to_string();
+    let applied = cluster.kubectl(&["apply", "-f", &file, "-oname"]).await?;
+    // The CRDs stay installed, because removing them would delete the example cluster of `up`.
+    for crd in ["flowerclusters", "flowerbackups"] {
+        let name = format!("customresourcedefinition.apiextensions.k8s.io/{crd}.flowerdb.dev");
+        ensure!(applied.contains(&name), "{MANIFEST} lacks {name}");
+    }
+    let rollout =
+        format!("-n {OPERATOR_NAMESPACE} rollout status deployment/{OPERATOR} --timeout=3m");
+    cluster.kubectl(&Vec::from_iter(rollout.split(' '))).await?;
+    serve_example(&scene).await
+}
+
+async fn uninstall_operator(paths: &Paths) -> Result<()> {
+    let mut args = vec!["uninstall", OPERATOR, "--namespace", OPERATOR_NAMESPACE];
+    args.extend(["--wait", "--cascade=foreground"]);
+    helm(paths, &args).await.map(drop)
+}
+
+async fn serve_example(scene: &Scene) -> Result<String> {
+    let unpacked = folder(&scene.cluster.paths).join(binaries_name());
+    let example = unpacked.join("examples/orders.yaml").display().to_string();
     scene
         .cluster
         .kubectl(&["-n", &scene.namespace, "apply", "-f", &example])
         .await?;
-    let flower = Flower::new(&scene, "orders");
+    let flower = Flower::new(scene, "orders");
     flower.ready(Duration::from_secs(180)).await?;
     let image = Flavor::Release.image("flower");
     for pod in flower.pods().await? {
@@ -65,5 +109,18 @@ async fn run(scene: Scene) -> Result<String> {
         listed[0]["name"] == "Ada",
         "listCustomers returned {listed}"
     );
+    let printed = query_with_plugin(scene, &unpacked).await?;
+    ensure!(printed.contains("Ada"), "the plugin printed {printed}");
     Ok(format!("{image} serves the example"))
+}
+
+/// Runs `kubectl flower` with only kubectl and the release's binaries on the `PATH`.
+async fn query_with_plugin(scene: &Scene, binaries: &Path) -> Result<String> {
+    let kubectl = programs::path("kubectl")?;
+    let tools = kubectl.with_file_name("");
+    let path = format!("{}:{}", binaries.display(), tools.display());
+    let config = scene.cluster.paths.kubeconfig("admin");
+    let env = [("PATH", &*path), ("KUBECONFIG", &config.to_string_lossy())];
+    let line = format!("flower -n {} query orders listCustomers", scene.namespace);
+    run_in(binaries, &env, kubectl, &Vec::from_iter(line.split(' '))).await
 }

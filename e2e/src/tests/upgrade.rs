@@ -1,6 +1,6 @@
-//! A cluster created by the previous release is upgraded and rolled back under load. It is then
-//! upgraded again and uses its first timer, which locks the previous release out. Finally it
-//! gets a second group and tenants.
+//! A cluster created by an earlier release is upgraded and rolled back under load. It is then
+//! upgraded again and uses its first timer, which locks out a release without timers and still
+//! lets any other be rolled back to. Finally it gets a second group and tenants.
 
 use std::time::Duration;
 
@@ -18,19 +18,28 @@ use crate::flower::{Flower, JOBS};
 use crate::progress::{step, wait_for};
 use crate::workload::Caller;
 
-/// The test.
-pub const TEST: Test = Test {
-    name: "upgrade",
+/// From the first release, which supports only feature level 0.
+pub const FROM_AE76E98: Test = Test {
+    name: "upgrade-ae76e98",
     in_ci: false,
-    what: "CRD, operator and image go from the previous release to this one and back under load, with a snapshot each way, then up again to a first timer, a second group and tenants",
-    run: |scene| Box::pin(run(scene)),
+    what: "CRD, operator and image go from ae76e98 to this version and back under load, with a snapshot each way, then up again to a first timer, a lock-out, a second group and tenants",
+    run: |scene| Box::pin(run(scene, WITHOUT_TIMERS)),
 };
 
+/// From the second release, which supports every feature level.
+pub const FROM_26CF4D7: Test = Test {
+    name: "upgrade-26cf4d7",
+    in_ci: false,
+    what: "CRD, operator and image go from 26cf4d7 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |scene| Box::pin(run(scene, Previous("26cf4d7"))),
+};
+
+const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
 const LIMIT: Duration = Duration::from_secs(300);
 
-async fn run(scene: Scene) -> Result<String> {
-    install_operator(&scene, Previous).await?;
-    install_crd(&scene, Previous).await?;
+async fn run(scene: Scene, previous: Flavor) -> Result<String> {
+    install_operator(&scene, previous).await?;
+    install_crd(&scene, previous).await?;
     let flower = Flower::new(&scene, "db");
     let spec = json!({"replicas": 3, "snapshot": {"afterLogBytes": "1Mi"}});
     let load = Load::with(&flower, 8, spec).await?;
@@ -39,11 +48,11 @@ async fn run(scene: Scene) -> Result<String> {
     step("operator upgrade", switch_operator(&flower, Release)).await?;
     step("image upgrade", roll(&flower, Release)).await?;
     load.flows().await?;
-    step("snapshot from old to new", snapshot_from(&flower, Previous)).await?;
-    step("image rollback", roll(&flower, Previous)).await?;
+    step("snapshot from old to new", snapshot_from(&flower, previous)).await?;
+    step("image rollback", roll(&flower, previous)).await?;
     load.flows().await?;
-    step("operator rollback", switch_operator(&flower, Previous)).await?;
-    install_crd(&scene, Previous).await?;
+    step("operator rollback", switch_operator(&flower, previous)).await?;
+    install_crd(&scene, previous).await?;
     step("snapshot from new to old", snapshot_from(&flower, Release)).await?;
     load.flows().await?;
 
@@ -51,7 +60,13 @@ async fn run(scene: Scene) -> Result<String> {
     install_operator(&scene, Release).await?;
     step("second image upgrade", roll(&flower, Release)).await?;
     step("first timer", first_timer(&flower)).await?;
-    step("lock-out", previous_is_locked_out(&flower)).await?;
+    if previous == WITHOUT_TIMERS {
+        step("lock-out", is_locked_out(&flower, previous)).await?;
+    } else {
+        step("image rollback with timers", roll(&flower, previous)).await?;
+        load.flows().await?;
+        step("third image upgrade", roll(&flower, Release)).await?;
+    }
     let tenants = step("second group and tenants", groups::grow(&flower)).await?;
     load.flows().await?;
     Ok(format!("{}; {tenants}", load.finish().await?))
@@ -72,10 +87,10 @@ async fn first_timer(flower: &Flower) -> Result<()> {
 }
 
 /// The previous release refuses a member's data and leaves it intact.
-async fn previous_is_locked_out(flower: &Flower) -> Result<()> {
+async fn is_locked_out(flower: &Flower, previous: Flavor) -> Result<()> {
     let (scene, pod) = (&flower.scene, flower.follower().await?);
     let member = flower.member(&pod).await?;
-    set_image(scene, &pod, &Previous.image("flower")).await?;
+    set_image(scene, &pod, &previous.image("flower")).await?;
     wait_for("the previous release refuses to start", LIMIT, || async {
         let log = scene
             .cluster
@@ -131,9 +146,10 @@ async fn install_operator(scene: &Scene, flavor: Flavor) -> Result<()> {
     .await
 }
 
-/// Changes the operator's version, which must restart no pod.
+/// Changes the operator's version, and with it the default node image. That must neither change
+/// the pod template nor restart a pod.
 async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
-    let before = flower.incarnations().await?;
+    let (before, template) = (flower.incarnations().await?, pod_template(flower).await?);
     install_operator(&flower.scene, flavor).await?;
     // A new generation that leaves the pods alone shows when this operator has reconciled.
     let policy = if flavor == Release {
@@ -149,7 +165,17 @@ async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
         flower.incarnations().await? == before,
         "the operator restarted a pod"
     );
+    let now = pod_template(flower).await?;
+    ensure!(
+        now == template,
+        "the pod template changed from {template} to {now}"
+    );
     Ok(())
+}
+
+async fn pod_template(flower: &Flower) -> Result<Value> {
+    let mut set = flower.scene.get("StatefulSet", &flower.set()).await?;
+    Ok(set["spec"]["template"].take())
 }
 
 async fn roll(flower: &Flower, flavor: Flavor) -> Result<()> {

@@ -1,0 +1,106 @@
+//! The software bill of materials, in CycloneDX format: the crates that are linked into the
+//! binaries, and the host's packages whose files are copied into the images.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use serde_json::{Value, json};
+
+use crate::flavor::RELEASED_PACKAGES;
+use crate::host::on_path;
+use crate::paths::root;
+use crate::progress::note;
+use crate::run::{run, run_in};
+use crate::version::VERSION;
+
+/// The Debian packages of the images' shared libraries and CA certificates.
+const SYSTEM_PACKAGES: [&str; 3] = ["ca-certificates", "libc6", "libgcc-s1"];
+
+/// Writes the document. It has no timestamp, so that equal builds give equal files.
+pub async fn write(file: &Path) -> Result<()> {
+    let mut components = crates().await?;
+    components.extend(system_packages().await?);
+    let document = json!({
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.5",
+        "version": 1,
+        "metadata": {"component": {
+            "type": "application",
+            "name": "flower",
+            "version": VERSION,
+            "licenses": [{"expression": env!("CARGO_PKG_LICENSE")}],
+        }},
+        "components": components,
+    });
+    Ok(std::fs::write(file, format!("{document:#}\n"))?)
+}
+
+/// `cargo tree` resolves features as the build does. `cargo metadata` would also list the
+/// dependencies of tests.
+async fn crates() -> Result<Vec<Value>> {
+    let mut args = vec!["tree", "--locked", "--edges=normal,no-proc-macro"];
+    args.extend(["--prefix=none", "--format={p}|{l}|"]);
+    args.extend(RELEASED_PACKAGES);
+    let tree = run_in(&root(), &[], "cargo", &args).await?;
+    let mut crates = BTreeSet::new();
+    for line in tree.lines().filter(|line| !line.is_empty()) {
+        crates
+            .insert(parse(line).with_context(|| format!("unexpected `cargo tree` line: {line}"))?);
+    }
+    let component = |(name, version, license)| {
+        json!({
+            "type": "library",
+            "name": name,
+            "version": version,
+            "purl": format!("pkg:cargo/{name}@{}", str::replace(version, '+', "%2B")),
+            "licenses": [{"expression": license}],
+        })
+    };
+    Ok(crates.into_iter().map(component).collect())
+}
+
+/// A crate's name, version and SPDX license expression. Old crates write `OR` as a slash.
+fn parse(line: &str) -> Option<(&str, &str, String)> {
+    let mut columns = line.split('|');
+    let mut package = columns.next()?.split(' ');
+    let (name, version) = (package.next()?, package.next()?.strip_prefix('v')?);
+    let licenses = columns.next().filter(|license| !license.is_empty())?;
+    let licenses: Vec<_> = licenses.split('/').map(str::trim).collect();
+    Some((name, version, licenses.join(" OR ")))
+}
+
+async fn system_packages() -> Result<Vec<Value>> {
+    if !on_path("dpkg-query") {
+        note("this host has no dpkg, so the SBOM omits the images' system libraries");
+        return Ok(Vec::new());
+    }
+    let distribution = run("sh", &["-c", ". /etc/os-release && printf %s \"$ID\""]).await?;
+    let mut components = Vec::new();
+    for name in SYSTEM_PACKAGES {
+        let args = ["--show", "--showformat=${Version}\n", name];
+        let versions = run("dpkg-query", &args).await?;
+        // One line per installed architecture, all with the same version.
+        let version = versions.lines().next().unwrap_or_default();
+        components.push(json!({
+            "type": "library",
+            "name": name,
+            "version": version,
+            "purl": format!("pkg:deb/{distribution}/{name}@{}", version.replace('+', "%2B")),
+        }));
+    }
+    Ok(components)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse;
+
+    #[test]
+    fn parses_crates_and_requires_a_license() {
+        let expected = Some(("fnv", "1.0.7", "Apache-2.0 OR MIT".to_owned()));
+        assert_eq!(parse("fnv v1.0.7|Apache-2.0 / MIT| (*)"), expected);
+        assert_eq!(parse("fnv v1.0.7 (/src/fnv)|Apache-2.0 OR MIT|"), expected);
+        assert_eq!(parse("fnv v1.0.7||"), None);
+    }
+}
