@@ -65,21 +65,21 @@ impl Cluster {
 
 /// A namespace that belongs to one test.
 #[derive(Clone)]
-pub struct Scene {
+pub struct Fixture {
     /// The cluster.
     pub cluster: Cluster,
     /// The namespace.
     pub namespace: String,
 }
 
-impl Scene {
+impl Fixture {
     /// Creates the namespace, with the restricted Pod Security level.
     pub async fn open(cluster: &Cluster, namespace: &str) -> Result<Self> {
-        let scene = Self {
+        let fixture = Self {
             cluster: cluster.clone(),
             namespace: namespace.to_owned(),
         };
-        scene.close().await?;
+        fixture.close().await?;
         let object = serde_json::from_value(json!({
             "apiVersion": "v1",
             "kind": "Namespace",
@@ -98,12 +98,12 @@ impl Scene {
             "the namespace is usable",
             Duration::from_secs(30),
             || async {
-                scene.api("ServiceAccount").get("default").await?;
+                fixture.api("ServiceAccount").get("default").await?;
                 Ok(())
             },
         )
         .await?;
-        Ok(scene)
+        Ok(fixture)
     }
 
     /// Deletes everything in the namespace and waits until it is gone, volumes included.

@@ -6,22 +6,22 @@ use anyhow::Result;
 use futures::future::join_all;
 use serde_json::Value;
 
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::{Flower, report};
 use crate::paths::target;
 
 /// Writes the folder. An item that cannot be fetched is replaced by its error.
-pub async fn collect(scene: &Scene, test: &str, error: &anyhow::Error) -> Result<PathBuf> {
+pub async fn collect(fixture: &Fixture, test: &str, error: &anyhow::Error) -> Result<PathBuf> {
     let folder = target().join("e2e-failures").join(test);
     let _ = std::fs::remove_dir_all(&folder);
     std::fs::create_dir_all(&folder)?;
     std::fs::write(folder.join("error.txt"), format!("{error:#}\n"))?;
     let save = |name: String, args: Vec<String>| {
-        let (scene, folder) = (scene.clone(), folder.clone());
+        let (fixture, folder) = (fixture.clone(), folder.clone());
         async move {
             let args: Vec<_> = args.iter().map(String::as_str).collect();
-            let text = scene
+            let text = fixture
                 .cluster
                 .kubectl(&args)
                 .await
@@ -32,7 +32,7 @@ pub async fn collect(scene: &Scene, test: &str, error: &anyhow::Error) -> Result
     let words = |line: &str| line.split(' ').map(str::to_owned).collect::<Vec<_>>();
     let kinds = "flowerclusters,statefulsets,pods,services,endpointslices,configmaps,persistentvolumeclaims,poddisruptionbudgets,leases,events";
     let mut jobs = Vec::new();
-    for namespace in [scene.namespace.as_str(), OPERATOR_NAMESPACE] {
+    for namespace in [fixture.namespace.as_str(), OPERATOR_NAMESPACE] {
         jobs.push(save(
             format!("{namespace}.objects.yaml"),
             words(&format!("-n {namespace} get {kinds} -o yaml")),
@@ -47,7 +47,7 @@ pub async fn collect(scene: &Scene, test: &str, error: &anyhow::Error) -> Result
             format!("{namespace}.pods.txt"),
             words(&format!("-n {namespace} get pods -o wide")),
         ));
-        for pod in scene
+        for pod in fixture
             .cluster
             .api(namespace, "Pod")
             .list(&Default::default())
@@ -71,9 +71,9 @@ pub async fn collect(scene: &Scene, test: &str, error: &anyhow::Error) -> Result
     for result in join_all(jobs).await {
         result?;
     }
-    reports(scene, &folder).await?;
+    reports(fixture, &folder).await?;
     for program in crate::status::programs() {
-        let log = scene.cluster.paths.log(&program);
+        let log = fixture.cluster.paths.log(&program);
         if let Ok(text) = std::fs::read(&log) {
             let from = text.len().saturating_sub(1 << 20);
             std::fs::write(folder.join(format!("harness.{program}.log")), &text[from..])?;
@@ -83,10 +83,10 @@ pub async fn collect(scene: &Scene, test: &str, error: &anyhow::Error) -> Result
 }
 
 /// The admin report of every pod of every FlowerCluster in the namespace.
-async fn reports(scene: &Scene, folder: &std::path::Path) -> Result<()> {
-    for cluster in scene.list("FlowerCluster", "").await.unwrap_or_default() {
+async fn reports(fixture: &Fixture, folder: &std::path::Path) -> Result<()> {
+    for cluster in fixture.list("FlowerCluster", "").await.unwrap_or_default() {
         let flower = Flower::new(
-            scene,
+            fixture,
             cluster["metadata"]["name"].as_str().unwrap_or_default(),
         );
         let token = flower.token("admin").await.unwrap_or_default();

@@ -224,8 +224,8 @@ async fn example(paths: &Paths) -> Result<bool> {
 }
 
 /// Suggests commands to try next. Each line works when pasted.
-pub fn try_next(paths: &Paths, example: bool) -> Result<()> {
-    let programs = programs::link_for_people()?;
+pub fn print_next_steps(paths: &Paths, example: bool) -> Result<()> {
+    let programs = programs::link_tools()?;
     println!("\nTo try:\n");
     println!(
         "export KUBECONFIG={} PATH={}:$PATH",

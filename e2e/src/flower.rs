@@ -15,7 +15,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use crate::cluster::{Scene, ensure_condition};
+use crate::cluster::{Fixture, ensure_condition};
 use crate::http::{http1, send};
 use crate::progress::wait_for;
 
@@ -32,16 +32,16 @@ pub const JOBS: &str = include_str!("../apps/jobs.js");
 #[derive(Clone)]
 pub struct Flower {
     /// Its namespace.
-    pub scene: Scene,
+    pub fixture: Fixture,
     /// Its name.
     pub name: String,
 }
 
 impl Flower {
     /// A handle of a cluster in a test's namespace.
-    pub fn new(scene: &Scene, name: &str) -> Self {
+    pub fn new(fixture: &Fixture, name: &str) -> Self {
         Self {
-            scene: scene.clone(),
+            fixture: fixture.clone(),
             name: name.to_owned(),
         }
     }
@@ -54,18 +54,18 @@ impl Flower {
     /// Like [`Flower::apply`], with another application.
     pub async fn apply_app(&self, source: &str, spec: Value) -> Result<()> {
         self.bundle(source).await?;
-        let mut whole = json!({
+        let mut merged = json!({
             "storage": {"size": "400Mi"},
             "app": {"bundle": {"configMapKeyRef": {"name": "ledger", "key": "app.js"}}},
             "volumeClaims": {"whenDeleted": "Delete"},
         });
-        merge(&mut whole, spec);
-        self.scene
+        merge(&mut merged, spec);
+        self.fixture
             .apply(&json!({
                 "apiVersion": "flowerdb.dev/v1alpha1",
                 "kind": "FlowerCluster",
                 "metadata": {"name": self.name},
-                "spec": whole,
+                "spec": merged,
             }))
             .await?;
         Ok(())
@@ -73,7 +73,7 @@ impl Flower {
 
     /// Applies the ConfigMap that its application comes from.
     pub async fn bundle(&self, source: &str) -> Result<()> {
-        self.scene
+        self.fixture
             .apply(&json!({
                 "apiVersion": "v1",
                 "kind": "ConfigMap",
@@ -86,7 +86,7 @@ impl Flower {
 
     /// Merges a change into its spec.
     pub async fn change(&self, spec: Value) -> Result<()> {
-        self.scene
+        self.fixture
             .merge("FlowerCluster", &self.name, &json!({"spec": spec}))
             .await?;
         Ok(())
@@ -94,7 +94,7 @@ impl Flower {
 
     /// The object.
     pub async fn object(&self) -> Result<Value> {
-        self.scene.get("FlowerCluster", &self.name).await
+        self.fixture.get("FlowerCluster", &self.name).await
     }
 
     /// Waits until it is Ready at its latest generation and runs the application in its spec.
@@ -133,7 +133,7 @@ impl Flower {
 
     /// A pod's IP address.
     pub async fn address(&self, pod: &str) -> Result<String> {
-        let pod = self.scene.get("Pod", pod).await?;
+        let pod = self.fixture.get("Pod", pod).await?;
         Ok(pod["status"]["podIP"]
             .as_str()
             .context("the pod has no address")?
@@ -152,7 +152,7 @@ impl Flower {
 
     /// A pod's claim.
     pub async fn claim_of(&self, pod: &str) -> Result<String> {
-        let pod = self.scene.get("Pod", pod).await?;
+        let pod = self.fixture.get("Pod", pod).await?;
         let volumes = pod["spec"]["volumes"]
             .as_array()
             .cloned()
@@ -166,16 +166,16 @@ impl Flower {
     /// The host path of a pod's volume.
     pub async fn volume_folder(&self, pod: &str) -> Result<PathBuf> {
         let claim = self.claim_of(pod).await?;
-        let claim = self.scene.get("PersistentVolumeClaim", &claim).await?;
+        let claim = self.fixture.get("PersistentVolumeClaim", &claim).await?;
         let volume = claim["spec"]["volumeName"]
             .as_str()
             .context("the claim has no volume")?;
-        self.scene.cluster.paths.at(format!("mounts/{volume}"))
+        self.fixture.cluster.paths.at(format!("mounts/{volume}"))
     }
 
     /// The pods of the group, by name.
     pub async fn pods(&self) -> Result<Vec<Value>> {
-        let all = self.scene.list("Pod", "").await?;
+        let all = self.fixture.list("Pod", "").await?;
         let prefix = format!("{}-", self.set());
         Ok(all
             .into_iter()
@@ -203,7 +203,7 @@ impl Flower {
     /// The first token of a kind: `client`, `admin` or `peer`.
     pub async fn token(&self, kind: &str) -> Result<String> {
         let secret = self
-            .scene
+            .fixture
             .get("Secret", &format!("{}-auth", self.name))
             .await?;
         let text = secret["data"][kind]
@@ -221,7 +221,7 @@ impl Flower {
 
     /// The address of the client Service.
     pub async fn service(&self) -> Result<Ipv4Addr> {
-        let service = self.scene.get("Service", &self.name).await?;
+        let service = self.fixture.get("Service", &self.name).await?;
         Ok(service["spec"]["clusterIP"]
             .as_str()
             .context("the Service has no address")?
@@ -253,7 +253,7 @@ impl Flower {
             .filter(|(_, report)| report.role == Role::Leader);
         leaders
             .max_by_key(|(_, report)| report.term)
-            .context("nobody says that it leads")
+            .context("no pod reports that it is the leader")
     }
 
     /// Waits for a leader.
@@ -273,7 +273,7 @@ impl Flower {
 
     /// The restart count of a pod's container.
     pub async fn restarts(&self, pod: &str) -> Result<u64> {
-        let pod = self.scene.get("Pod", pod).await?;
+        let pod = self.fixture.get("Pod", pod).await?;
         let count = &pod["status"]["containerStatuses"][0]["restartCount"];
         count.as_u64().context("no count of restarts")
     }
@@ -283,7 +283,7 @@ impl Flower {
         let reports = self.reports().await?;
         let report = reports
             .get(pod)
-            .with_context(|| format!("{pod} does not answer"))?;
+            .with_context(|| format!("{pod} does not respond"))?;
         report
             .identity
             .member
@@ -294,8 +294,8 @@ impl Flower {
     pub async fn lose_volume(&self, pod: &str) -> Result<MemberId> {
         let lost = self.member(pod).await?;
         let claim = self.claim_of(pod).await?;
-        self.scene.delete("PersistentVolumeClaim", &claim).await?;
-        self.scene.delete("Pod", pod).await?;
+        self.fixture.delete("PersistentVolumeClaim", &claim).await?;
+        self.fixture.delete("Pod", pod).await?;
         Ok(lost)
     }
 
@@ -314,7 +314,7 @@ impl Flower {
                 .reports()
                 .await?
                 .remove(pod)
-                .context("the pod does not answer")?;
+                .context("the pod does not respond")?;
             let id = report.identity.member.context("the pod has no member id")?;
             ensure!(id != lost, "the pod still has the id {lost}");
             ensure!(
@@ -345,7 +345,7 @@ impl Flower {
 
     /// The processes of a pod's containers on this machine.
     pub async fn processes(&self, pod: &str) -> Result<Vec<i32>> {
-        let object = self.scene.get("Pod", pod).await?;
+        let object = self.fixture.get("Pod", pod).await?;
         let statuses = object["status"]["containerStatuses"].as_array();
         let ids = statuses.into_iter().flatten().filter_map(|status| {
             let (_, id) = status["containerID"].as_str()?.split_once("://")?;

@@ -57,6 +57,6 @@ pub async fn send(
     };
     tokio::time::timeout(limit, exchange)
         .await
-        .with_context(|| format!("{url}: no answer"))?
+        .with_context(|| format!("{url}: no response"))?
         .context(url)
 }

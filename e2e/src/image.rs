@@ -9,7 +9,7 @@ use serde_json::json;
 use sha2::{Digest, Sha256};
 
 use crate::flavor::Flavor;
-use crate::paths::write_whole;
+use crate::paths::write_atomically;
 use crate::progress::step;
 use crate::run::run;
 
@@ -258,5 +258,5 @@ fn write_archive(
     if let Some(parent) = archive.parent() {
         std::fs::create_dir_all(parent)?;
     }
-    write_whole(archive, &bytes)
+    write_atomically(archive, &bytes)
 }

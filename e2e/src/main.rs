@@ -131,7 +131,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
                     "{:<26}{:<9}{}",
                     test.name,
                     if test.in_ci { "default" } else { "--all" },
-                    test.what
+                    test.description
                 );
             }
         }
@@ -153,7 +153,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
 }
 
 async fn up(paths: &Paths, only_kubernetes: bool) -> Result<()> {
-    let begun = std::time::Instant::now();
+    let start = std::time::Instant::now();
     progress::heading(&format!(
         "Bringing up Kubernetes in {}",
         paths.state().display()
@@ -167,8 +167,8 @@ async fn up(paths: &Paths, only_kubernetes: bool) -> Result<()> {
         progress::heading("Installing Flower");
         example = deploy::up(paths).await?;
     }
-    progress::heading(&format!("Up after {}", progress::seconds(begun.elapsed())));
-    deploy::try_next(paths, example)
+    progress::heading(&format!("Up after {}", progress::seconds(start.elapsed())));
+    deploy::print_next_steps(paths, example)
 }
 
 /// Replaces this process with another program that uses this cluster's kubeconfig.

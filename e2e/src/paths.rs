@@ -30,14 +30,15 @@ impl Paths {
     pub fn at(&self, relative: impl AsRef<Path>) -> Result<PathBuf> {
         let path = self.state.join(relative);
         let parent = path.parent().unwrap_or(&self.state);
-        std::fs::create_dir_all(parent).with_context(|| format!("making {}", parent.display()))?;
+        std::fs::create_dir_all(parent)
+            .with_context(|| format!("creating {}", parent.display()))?;
         Ok(path)
     }
 
     /// A folder inside the state folder. Creates it.
     pub fn dir(&self, relative: impl AsRef<Path>) -> Result<PathBuf> {
         let path = self.state.join(relative);
-        std::fs::create_dir_all(&path).with_context(|| format!("making {}", path.display()))?;
+        std::fs::create_dir_all(&path).with_context(|| format!("creating {}", path.display()))?;
         Ok(path)
     }
 
@@ -59,13 +60,13 @@ impl Paths {
     /// Atomically writes a file inside the state folder.
     pub fn write(&self, relative: impl AsRef<Path>, content: &str) -> Result<PathBuf> {
         let path = self.at(relative)?;
-        write_whole(&path, content.as_bytes())?;
+        write_atomically(&path, content.as_bytes())?;
         Ok(path)
     }
 }
 
 /// Writes a file atomically, through a temporary file and a rename.
-pub fn write_whole(path: &Path, content: &[u8]) -> Result<()> {
+pub fn write_atomically(path: &Path, content: &[u8]) -> Result<()> {
     let part = path.with_extension("part");
     std::fs::write(&part, content).with_context(|| format!("writing {}", part.display()))?;
     std::fs::rename(&part, path).with_context(|| format!("writing {}", path.display()))

@@ -43,7 +43,7 @@ pub struct Running {
     /// Field 22 of `/proc/PID/stat`.
     start: u64,
     /// Hash of the configuration that it was started with.
-    made_from: String,
+    config_hash: String,
 }
 
 impl Running {
@@ -76,9 +76,9 @@ pub fn running(paths: &Paths, name: &str) -> Option<Running> {
 /// Starts a daemon unless it is running with the same configuration. One with another configuration
 /// is stopped first.
 pub async fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
-    let made_from = made_from(daemon)?;
+    let config_hash = config_hash(daemon)?;
     if let Some(old) = running(paths, &daemon.name) {
-        if old.made_from == made_from {
+        if old.config_hash == config_hash {
             return Ok(());
         }
         stop(paths, &daemon.name).await?;
@@ -107,7 +107,7 @@ pub async fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
     let pid = i32::try_from(child.id())?;
     let Some(start) = start_time(pid) else {
         bail!(
-            "{} ended at once; {}",
+            "{} exited at startup; {}",
             daemon.name,
             tail(paths, &daemon.name)
         )
@@ -115,17 +115,17 @@ pub async fn start(paths: &Paths, daemon: &Daemon) -> Result<()> {
     let record = serde_json::to_string(&Running {
         pid,
         start,
-        made_from,
+        config_hash,
     })?;
     paths.write(format!("pids/{}", daemon.name), &record)?;
     Ok(())
 }
 
 /// A hash of everything that a program is started with.
-fn made_from(daemon: &Daemon) -> Result<String> {
+fn config_hash(daemon: &Daemon) -> Result<String> {
     let mut hash = Sha256::new();
     let meta = std::fs::metadata(&daemon.exe)
-        .with_context(|| format!("{} is not there", daemon.exe.display()))?;
+        .with_context(|| format!("{} does not exist", daemon.exe.display()))?;
     hash.update(format!(
         "{:?} {} {:?}",
         daemon.exe,
@@ -153,7 +153,7 @@ pub fn tail(paths: &Paths, name: &str) -> String {
 /// Fails with the end of a daemon's log if it has exited.
 pub fn check(paths: &Paths, name: &str) -> Result<()> {
     if running(paths, name).is_none() {
-        return Err(Ended(format!("{name} has ended; {}", tail(paths, name))).into());
+        return Err(Ended(format!("{name} has exited; {}", tail(paths, name))).into());
     }
     Ok(())
 }
@@ -201,7 +201,7 @@ pub async fn kill_all(pids: &[i32], what: &str) -> Result<()> {
             Some(Running {
                 pid: *pid,
                 start: start_time(*pid)?,
-                made_from: String::new(),
+                config_hash: String::new(),
             })
         })
         .collect();

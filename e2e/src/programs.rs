@@ -124,7 +124,7 @@ pub fn home(program: &str) -> Result<PathBuf> {
 }
 
 /// Links the user-facing programs into `~/.cache/flower/bin`, for the PATH.
-pub fn link_for_people() -> Result<PathBuf> {
+pub fn link_tools() -> Result<PathBuf> {
     let folder = program_cache().with_file_name("bin");
     std::fs::create_dir_all(&folder)?;
     let flower = target().join("debug/flower");

@@ -8,7 +8,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 /// Runs one step, showing its progress and its result.
 pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
-    let begun = Instant::now();
+    let start = Instant::now();
     let bar = std::io::stderr().is_terminal().then(|| spinner(name));
     tokio::pin!(work);
     let mut beat = tokio::time::interval_at(
@@ -19,7 +19,7 @@ pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Resul
         tokio::select! {
             result = &mut work => break result,
             _ = beat.tick() => if bar.is_none() {
-                eprintln!("  … {name} ({})", seconds(begun.elapsed()));
+                eprintln!("  … {name} ({})", seconds(start.elapsed()));
             },
         }
     };
@@ -27,7 +27,7 @@ pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Resul
         bar.finish_and_clear();
     }
     let mark = if result.is_ok() { "✓" } else { "✗" };
-    eprintln!("  {mark} {name} ({})", seconds(begun.elapsed()));
+    eprintln!("  {mark} {name} ({})", seconds(start.elapsed()));
     result
 }
 
@@ -72,32 +72,32 @@ impl std::fmt::Display for Ended {
 
 impl std::error::Error for Ended {}
 
-/// Polls until `ask` succeeds, up to a limit.
+/// Polls until `probe` succeeds, up to a limit.
 ///
-/// `ask` returns `Ok(value)` when it is ready, or `Err` with the reason it is not. A timeout error
+/// `probe` returns `Ok(value)` when it is ready, or `Err` with the reason it is not. A timeout error
 /// includes the last reason.
-pub async fn wait_for<T, F>(what: &str, limit: Duration, mut ask: impl FnMut() -> F) -> Result<T>
+pub async fn wait_for<T, F>(what: &str, limit: Duration, mut probe: impl FnMut() -> F) -> Result<T>
 where
     F: Future<Output = Result<T>>,
 {
-    let begun = Instant::now();
+    let start = Instant::now();
     let mut pause = Duration::from_millis(50);
     loop {
         let attempt = tokio::time::timeout(
             limit
-                .saturating_sub(begun.elapsed())
+                .saturating_sub(start.elapsed())
                 .max(Duration::from_secs(1)),
-            ask(),
+            probe(),
         );
         let why = match attempt.await {
             Ok(Ok(value)) => return Ok(value),
             Ok(Err(why)) => why,
-            Err(_) => anyhow::anyhow!("no answer"),
+            Err(_) => anyhow::anyhow!("no response"),
         };
         if why.is::<Ended>() {
             return Err(why.context(what.to_owned()));
         }
-        if begun.elapsed() >= limit {
+        if start.elapsed() >= limit {
             bail!("{what}: not within {}: {why:#}", seconds(limit));
         }
         tokio::time::sleep(pause).await;

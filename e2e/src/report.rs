@@ -33,7 +33,8 @@ pub struct Row {
     /// Its duration in seconds.
     pub seconds: f64,
     /// Its summary, or the reason it failed or was skipped.
-    pub saw: String,
+    #[serde(rename = "saw")]
+    pub summary: String,
 }
 
 #[derive(Serialize)]
@@ -81,7 +82,7 @@ pub fn table(rows: &[Row]) -> bool {
             Outcome::Failed => "FAILED",
             Outcome::Skipped => "skipped",
         };
-        let first = row.saw.lines().next().unwrap_or_default();
+        let first = row.summary.lines().next().unwrap_or_default();
         let took = seconds(Duration::from_secs_f64(row.seconds));
         println!("{:<width$}  {word:<8}{took:>13}  {first}", row.name);
     }

@@ -49,7 +49,7 @@ pub async fn run_in<S: AsRef<OsStr>>(
 /// Runs a build with its progress shown on standard error.
 pub async fn show(mut command: Command) -> Result<()> {
     let shown = shown(&command);
-    for name in of_our_own_build() {
+    for name in package_variables() {
         command.env_remove(name);
     }
     command.stdin(Stdio::null()).kill_on_drop(true);
@@ -64,7 +64,7 @@ pub async fn show(mut command: Command) -> Result<()> {
 /// Runs a prepared command to completion.
 pub async fn output(mut command: Command, input: Option<&str>) -> Result<String> {
     let shown = shown(&command);
-    for name in of_our_own_build() {
+    for name in package_variables() {
         command.env_remove(name);
     }
     command
@@ -93,17 +93,17 @@ pub async fn output(mut command: Command, input: Option<&str>) -> Result<String>
     if !output.status.success() {
         // Tests print failure details to standard output, and only a summary to standard error.
         let stderr = String::from_utf8_lossy(&output.stderr);
-        let said = [failures(&stdout), last_lines(&stderr, LINES)];
-        let said = said.iter().filter(|text| !text.trim().is_empty());
-        let said: Vec<&str> = said.map(String::as_str).collect();
-        bail!("{shown}: {}\n{}", output.status, said.join("\n"));
+        let excerpts = [failures(&stdout), last_lines(&stderr, LINES)];
+        let excerpts = excerpts.iter().filter(|text| !text.trim().is_empty());
+        let excerpts: Vec<&str> = excerpts.map(String::as_str).collect();
+        bail!("{shown}: {}\n{}", output.status, excerpts.join("\n"));
     }
     Ok(stdout)
 }
 
 /// The package variables that cargo sets for this program. Build scripts watch the same names, so
 /// inheriting them would make a nested cargo rebuild many crates, and the next cargo run too.
-fn of_our_own_build() -> impl Iterator<Item = OsString> {
+fn package_variables() -> impl Iterator<Item = OsString> {
     let of_package = |name: &OsString| {
         let name = name.to_string_lossy();
         let ours = ["CARGO_PKG_", "CARGO_MANIFEST_"];

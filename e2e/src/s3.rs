@@ -18,7 +18,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::host::on_path;
 use crate::net::GATEWAY;
 use crate::paths::program_cache;
@@ -121,8 +121,8 @@ impl S3 {
     }
 
     /// Creates a Secret with the credentials, and returns a `store` for a FlowerCluster.
-    pub async fn store(&self, scene: &Scene) -> Result<Value> {
-        store(scene, "s3", &self.secret_key).await
+    pub async fn store(&self, fixture: &Fixture) -> Result<Value> {
+        store(fixture, "s3", &self.secret_key).await
     }
 
     async fn serve(&mut self) -> Result<()> {
@@ -182,12 +182,12 @@ impl S3 {
 }
 
 /// Like [`S3::store`], with a given Secret name and secret key.
-pub async fn store(scene: &Scene, secret: &str, secret_key: &str) -> Result<Value> {
+pub async fn store(fixture: &Fixture, secret: &str, secret_key: &str) -> Result<Value> {
     let object = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret},
         "stringData": {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key},
     });
-    scene.apply(&object).await?;
+    fixture.apply(&object).await?;
     Ok(json!({
         "url": format!("s3://{BUCKET}/flower"),
         "endpoint": format!("http://{GATEWAY}:{PORT}"),

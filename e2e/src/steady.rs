@@ -17,13 +17,13 @@ use crate::http::{h2c, http1};
 use crate::workload::Caller;
 
 /// Minimum calls of each kind per second, and the number of clients that share them.
-const LEAST: usize = 20;
+const MIN_CALLS: usize = 20;
 const CLIENTS: usize = 4;
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// A running load.
 pub struct Steady {
-    begun: Instant,
+    start: Instant,
     stop: Arc<AtomicBool>,
     seen: Arc<Mutex<Seen>>,
     tasks: JoinSet<()>,
@@ -42,7 +42,7 @@ impl Steady {
     /// Starts queries and mutations over HTTP/1.1 and h2c.
     pub async fn start(flower: &Flower) -> Result<Self> {
         let mut steady = Self {
-            begun: Instant::now(),
+            start: Instant::now(),
             stop: Arc::default(),
             seen: Arc::default(),
             tasks: JoinSet::new(),
@@ -55,7 +55,7 @@ impl Steady {
         ] {
             for client in 0..CLIENTS {
                 let caller = Caller::with(flower, if two { h2c() } else { http1() }).await?;
-                let (stop, seen, begun) = (steady.stop.clone(), steady.seen.clone(), steady.begun);
+                let (stop, seen, start) = (steady.stop.clone(), steady.seen.clone(), steady.start);
                 steady.tasks.spawn(async move {
                     // Stagger the clients of one kind.
                     tokio::time::sleep(PAUSE * u32::try_from(client).unwrap_or(0) / 4).await;
@@ -63,7 +63,7 @@ impl Steady {
                         let at = Instant::now();
                         let (result, retries) = call(&caller, mutation, client).await;
                         let mut seen = seen.lock().await;
-                        let second = at.duration_since(begun).as_secs();
+                        let second = at.duration_since(start).as_secs();
                         *seen
                             .calls
                             .entry(kind)
@@ -87,12 +87,12 @@ impl Steady {
 
     /// Stops, and fails when a call failed or a second had too few calls of a kind.
     pub async fn finish(self) -> Result<String> {
-        self.finish_with(LEAST).await
+        self.finish_with(MIN_CALLS).await
     }
 
     /// Like [`Steady::finish`], with another minimum of calls per second.
     pub async fn finish_with(mut self, least: usize) -> Result<String> {
-        let seconds = self.begun.elapsed().as_secs();
+        let seconds = self.start.elapsed().as_secs();
         self.stop.store(true, Ordering::Relaxed);
         while let Some(done) = self.tasks.join_next().await {
             done?;
@@ -140,10 +140,10 @@ async fn call(caller: &Caller, mutation: bool, client: usize) -> (Result<()>, us
                 .await
         };
         match sent {
-            Ok(answer) if answer.status == 200 => return (Ok(()), retries),
-            Ok(answer) => {
+            Ok(response) if response.status == 200 => return (Ok(()), retries),
+            Ok(response) => {
                 return (
-                    Err(anyhow::anyhow!("{}: {}", answer.status, answer.body)),
+                    Err(anyhow::anyhow!("{}: {}", response.status, response.body)),
                     retries,
                 );
             }
@@ -192,7 +192,7 @@ mod tests {
     }
 
     /// A server that accepts a connection and a stream, then sends a GOAWAY that covers no streams.
-    async fn says_go_away(listener: tokio::net::TcpListener) -> Result<()> {
+    async fn send_goaway(listener: tokio::net::TcpListener) -> Result<()> {
         use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
         let (mut socket, _) = listener.accept().await?;
         let mut preface = [0; 24];
@@ -221,7 +221,7 @@ mod tests {
     async fn a_stream_beyond_the_last_of_a_goaway_was_not_processed() -> Result<()> {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
         let url = format!("http://{}/v1/p/_/m/add", listener.local_addr()?);
-        let server = tokio::spawn(says_go_away(listener));
+        let server = tokio::spawn(send_goaway(listener));
         let request = http::Request::post(&url).body(http_body_util::Full::default())?;
         let error = crate::http::send(&h2c(), request, Duration::from_secs(5))
             .await

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use tokio::sync::OnceCell;
 
 use crate::checks::{self, Check};
-use crate::cluster::{Cluster, Scene};
+use crate::cluster::{Cluster, Fixture};
 use crate::paths::{Paths, target};
 use crate::progress::{heading, note, step};
 use crate::report::{self, Outcome, Row};
@@ -89,12 +89,12 @@ pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
 }
 
 async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
-    let unfit = host::check(paths).err().map(|why| why.to_string());
-    if unfit.is_none() {
+    let unsupported = host::check(paths).err().map(|why| why.to_string());
+    if unsupported.is_none() {
         host::packages().await?;
     }
     let fresh = options.all.then(|| uuid::Uuid::new_v4().as_fields().0);
-    let cluster_needed = unfit.is_none() && options.filter.is_empty();
+    let cluster_needed = unsupported.is_none() && options.filter.is_empty();
     let mut rows = local(options, checks::tests(fresh), cluster_needed).await;
     rows.extend(run_checks(options, checks::exclusive(fresh)).await);
     if options.wants("browser") {
@@ -110,19 +110,19 @@ async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
             None => rows.push(timed(name, work).await),
         }
     }
-    rows.extend(extended_checks(paths, options, unfit.as_deref()).await);
+    rows.extend(extended_checks(paths, options, unsupported.as_deref()).await);
     let (chosen, left_out): (Vec<_>, Vec<_>) = tests::ALL
         .iter()
         .filter(|test| options.wants(test.name))
         .partition(|test| test.in_ci || options.extended());
     if options.wants(LEFTOVERS) {
-        rows.push(match &unfit {
+        rows.push(match &unsupported {
             Some(why) => options.unavailable(LEFTOVERS, why),
             None => leftovers(paths).await,
         });
     }
     let on_cluster = async {
-        match &unfit {
+        match &unsupported {
             Some(why) => chosen
                 .iter()
                 .map(|test| options.unavailable(test.name, why))
@@ -142,7 +142,7 @@ async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
 }
 
 /// Runs the checks of policies and packaging, which are outside the default suite.
-async fn extended_checks(paths: &Paths, options: &Options, unfit: Option<&str>) -> Vec<Row> {
+async fn extended_checks(paths: &Paths, options: &Options, unsupported: Option<&str>) -> Vec<Row> {
     let portable = Vec::from_iter(checks::policies().into_iter().chain(checks::packaging()));
     let platforms = checks::platforms();
     if !options.extended() {
@@ -155,7 +155,7 @@ async fn extended_checks(paths: &Paths, options: &Options, unfit: Option<&str>) 
         .into_iter()
         .filter(|check| options.wants(check.name))
     {
-        rows.push(match unfit {
+        rows.push(match unsupported {
             Some(why) => options.unavailable(check.name, why),
             None => timed(check.name, check.run()).await,
         });
@@ -205,7 +205,7 @@ async fn cluster_tests(paths: &Paths, options: &Options, chosen: &[&tests::Test]
     let up = rows[0].outcome == Outcome::Passed;
     for test in chosen {
         if up {
-            heading(&format!("{}: {}", test.name, test.what));
+            heading(&format!("{}: {}", test.name, test.description));
             rows.push(timed(test.name, one(paths, options, test)).await);
         } else {
             rows.push(skipped(test.name, "the cluster did not start"));
@@ -228,14 +228,14 @@ async fn leftovers(paths: &Paths) -> Row {
 }
 
 async fn bring_up(paths: &Paths) -> Result<String> {
-    let begun = if status::is_up(paths) {
+    let state = if status::is_up(paths) {
         "was up"
     } else {
         "brought up"
     };
     crate::up(paths, false).await?;
     deploy::installed(paths).await?;
-    Ok(begun.to_owned())
+    Ok(state.to_owned())
 }
 
 /// Runs one test in its own namespace, and saves diagnostics if it fails.
@@ -251,8 +251,8 @@ async fn one(paths: &Paths, options: &Options, test: &tests::Test) -> Result<Str
         Installs::Release => tests::release::stage(paths, options.release(paths).await?).await?,
     }
     let cluster = Cluster::connect(paths).await?;
-    let scene = Scene::open(&cluster, &format!("e2e-{}", test.name)).await?;
-    let result = match tokio::time::timeout(TEST_LIMIT, (test.run)(scene.clone())).await {
+    let fixture = Fixture::open(&cluster, &format!("e2e-{}", test.name)).await?;
+    let result = match tokio::time::timeout(TEST_LIMIT, (test.run)(fixture.clone())).await {
         Ok(result) => result,
         Err(_) => Err(anyhow::anyhow!(
             "not finished within {}",
@@ -262,12 +262,12 @@ async fn one(paths: &Paths, options: &Options, test: &tests::Test) -> Result<Str
     if let Err(error) = &result
         && !error.is::<tests::Unavailable>()
     {
-        match collect::collect(&scene, test.name, error).await {
+        match collect::collect(&fixture, test.name, error).await {
             Ok(folder) => note(&format!("diagnostics: {}", folder.display())),
             Err(why) => note(&format!("cannot write the diagnostics: {why:#}")),
         }
         // The test may have left an injected fault, which would fail the next one.
-        if let Err(why) = crate::kube::mend(paths).await {
+        if let Err(why) = crate::kube::repair(paths).await {
             note(&format!("cannot repair the cluster: {why:#}"));
         }
     }
@@ -276,30 +276,30 @@ async fn one(paths: &Paths, options: &Options, test: &tests::Test) -> Result<Str
             .await
             .context("reinstalling the test operator")?;
     }
-    let closed = scene.close().await;
-    let saw = result?;
+    let closed = fixture.close().await;
+    let summary = result?;
     closed.context("cleaning up after the test")?;
-    Ok(saw)
+    Ok(summary)
 }
 
 /// Runs one row of the table.
 async fn timed(name: &str, work: impl Future<Output = Result<String>>) -> Row {
-    let begun = Instant::now();
+    let start = Instant::now();
     let result = step(name, work).await;
-    let seconds = begun.elapsed().as_secs_f64();
-    let (outcome, saw) = match result {
-        Ok(saw) => (Outcome::Passed, saw),
+    let seconds = start.elapsed().as_secs_f64();
+    let (outcome, summary) = match result {
+        Ok(summary) => (Outcome::Passed, summary),
         Err(error) if error.is::<tests::Unavailable>() => (Outcome::Skipped, error.to_string()),
         Err(error) => (Outcome::Failed, format!("{error:#}")),
     };
-    if !saw.is_empty() {
-        note(&saw);
+    if !summary.is_empty() {
+        note(&summary);
     }
     Row {
         name: name.to_owned(),
         outcome,
         seconds,
-        saw,
+        summary,
     }
 }
 
@@ -308,7 +308,7 @@ fn skipped(name: &str, why: &str) -> Row {
         name: name.to_owned(),
         outcome: Outcome::Skipped,
         seconds: 0.0,
-        saw: why.to_owned(),
+        summary: why.to_owned(),
     }
 }
 

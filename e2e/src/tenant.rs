@@ -26,7 +26,7 @@ pub async fn start(flower: &Flower, name: &str, group: u32) -> Result<Workload> 
         2,
         Duration::from_millis(50),
     );
-    work.flows(LIMIT).await?;
+    work.wait_for_writes(LIMIT).await?;
     Ok(work)
 }
 

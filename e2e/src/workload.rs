@@ -18,8 +18,8 @@ use crate::flower::Flower;
 use crate::http::{HttpClient, http1};
 
 /// Timeout for one attempt, and the total time for retries with the same key.
-const TRY: Duration = Duration::from_secs(5);
-const PATIENCE: Duration = Duration::from_secs(60);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// One mutation and its outcome.
 #[derive(Debug, Clone)]
@@ -67,7 +67,7 @@ impl Caller {
 
     /// A client that calls the leader's pod directly.
     pub async fn of_leader(flower: &Flower) -> Result<Self> {
-        let pod = flower.scene.get("Pod", &flower.leader().await?.0).await?;
+        let pod = flower.fixture.get("Pod", &flower.leader().await?.0).await?;
         let address = pod["status"]["podIP"].as_str().context("no pod address")?;
         let base = format!("http://{address}:{}", flower_api::ports::CLIENT);
         Ok(Self {
@@ -142,11 +142,11 @@ impl Caller {
     pub async fn mutate(&self, name: &str, key: &str, args: &Value) -> Result<CallResponse> {
         let path = format!("/v1/p/{}/m/{name}", self.partition);
         tokio::time::timeout(
-            TRY,
+            ATTEMPT_TIMEOUT,
             self.send(&path, &[(header::IDEMPOTENCY_KEY, key)], args),
         )
         .await
-        .context("no answer")?
+        .context("no response")?
     }
 
     /// Runs one query; anything but success is an error.
@@ -157,21 +157,24 @@ impl Caller {
     /// Like [`Caller::query`], but returns the whole response.
     pub async fn read(&self, name: &str, class: &str, args: &Value) -> Result<CallResponse> {
         let path = format!("/v1/p/{}/q/{name}", self.partition);
-        let answer = tokio::time::timeout(TRY, self.send(&path, &[(header::READ, class)], args))
-            .await
-            .context("no answer")??;
+        let response = tokio::time::timeout(
+            ATTEMPT_TIMEOUT,
+            self.send(&path, &[(header::READ, class)], args),
+        )
+        .await
+        .context("no response")??;
         ensure!(
-            answer.status == 200,
+            response.status == 200,
             "{name}: {}: {}",
-            answer.status,
-            answer.body
+            response.status,
+            response.body
         );
-        Ok(answer)
+        Ok(response)
     }
 
     /// Retries one query until it succeeds.
-    pub async fn query_patiently(&self, name: &str, class: &str, args: &Value) -> Result<Value> {
-        crate::progress::wait_for(name, PATIENCE, || self.query(name, class, args)).await
+    pub async fn query_with_retries(&self, name: &str, class: &str, args: &Value) -> Result<Value> {
+        crate::progress::wait_for(name, RETRY_TIMEOUT, || self.query(name, class, args)).await
     }
 }
 
@@ -256,7 +259,7 @@ impl Workload {
     }
 
     /// Waits until new writes are acknowledged.
-    pub async fn flows(&self, limit: Duration) -> Result<()> {
+    pub async fn wait_for_writes(&self, limit: Duration) -> Result<()> {
         let now = Instant::now();
         crate::progress::wait_for("writes are acknowledged again", limit, || async {
             let shared = self.shared.lock().await;
@@ -290,7 +293,7 @@ impl Workload {
             calls: shared.calls,
             replays: shared.replays,
         };
-        history.holds(&self.caller).await?;
+        history.verify(&self.caller).await?;
         Ok(history)
     }
 }
@@ -299,7 +302,7 @@ impl Workload {
 async fn write(caller: &Caller, client: usize, seq: usize) -> (Call, String) {
     let key = uuid::Uuid::now_v7().to_string();
     let args = json!({"client": client, "seq": seq, "note": format!("{client}/{seq}")});
-    let begun = Instant::now();
+    let start = Instant::now();
     let mut call = Call {
         client,
         seq,
@@ -308,15 +311,15 @@ async fn write(caller: &Caller, client: usize, seq: usize) -> (Call, String) {
         tries: 0,
         refusal: String::new(),
     };
-    while begun.elapsed() < PATIENCE {
+    while start.elapsed() < RETRY_TIMEOUT {
         call.tries += 1;
         match caller.mutate("add", &key, &args).await {
-            Ok(answer) if answer.status == 200 => {
+            Ok(response) if response.status == 200 => {
                 call.acknowledged = Some(Instant::now());
-                call.result = answer.body;
+                call.result = response.body;
                 break;
             }
-            Ok(answer) => call.refusal = format!("{}: {}", answer.status, answer.body),
+            Ok(response) => call.refusal = format!("{}: {}", response.status, response.body),
             Err(error) => call.refusal = format!("{error:#}"),
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -327,24 +330,29 @@ async fn write(caller: &Caller, client: usize, seq: usize) -> (Call, String) {
 /// Sends an acknowledged mutation again; the stored outcome must come back.
 async fn replay(caller: &Caller, call: &Call, key: &str) -> Result<()> {
     let args = json!({"client": call.client, "seq": call.seq, "note": format!("{}/{}", call.client, call.seq)});
-    let answer = crate::progress::wait_for("the replay", PATIENCE, || async {
-        let answer = caller.mutate("add", key, &args).await?;
-        ensure!(answer.status == 200, "{}: {}", answer.status, answer.body);
-        Ok(answer)
+    let response = crate::progress::wait_for("the replay", RETRY_TIMEOUT, || async {
+        let response = caller.mutate("add", key, &args).await?;
+        ensure!(
+            response.status == 200,
+            "{}: {}",
+            response.status,
+            response.body
+        );
+        Ok(response)
     })
     .await?;
     ensure!(
-        answer.replayed,
+        response.replayed,
         "{}/{} with the same key was not a replay",
         call.client,
         call.seq
     );
     ensure!(
-        answer.body == call.result,
-        "{}/{}: the replay says {}, the first said {}",
+        response.body == call.result,
+        "{}/{}: the replay returned {}, the first call {}",
         call.client,
         call.seq,
-        answer.body,
+        response.body,
         call.result
     );
     Ok(())
@@ -362,13 +370,13 @@ pub struct History {
 impl History {
     /// Reads everything back, and checks that every acknowledged call is stored exactly once. Can
     /// be repeated after any step that might lose data.
-    pub async fn holds(&self, caller: &Caller) -> Result<()> {
+    pub async fn verify(&self, caller: &Caller) -> Result<()> {
         let mut stored: BTreeMap<(usize, usize), Vec<Value>> = BTreeMap::new();
         for client in 0..self.clients {
             let mut after = 0;
             loop {
                 let page = caller
-                    .query_patiently("page", "fresh", &json!({"client": client, "after": after}))
+                    .query_with_retries("page", "fresh", &json!({"client": client, "after": after}))
                     .await?;
                 let rows = page.as_array().context("page returned no list")?;
                 for row in rows {

@@ -26,7 +26,7 @@ const button = (scope, name) => scope.getByRole("button", { name, exact: true })
 const field = (scope, name) => scope.getByLabel(name, { exact: true });
 const region = (page, name) => page.getByRole("region", { name, exact: true });
 const row = (scope, text) => scope.locator("tbody tr").filter({ hasText: text });
-const says = (locator, pattern) => eventually(async () => assert.match(await locator.innerText(), pattern));
+const expectText = (locator, pattern) => eventually(async () => assert.match(await locator.innerText(), pattern));
 const counts = (locator, count) => eventually(async () => assert.equal(await locator.count(), count));
 
 /** Follows links by their text. */
@@ -96,9 +96,9 @@ test("flower dev", async (t) => {
 
   await t.test("the overview charts memory against the limit", async () => {
     const group = region(page, "Group 0");
-    await says(row(group, "dev"), /leader\s+Ready.*MiB of \d+ MiB/s);
+    await expectText(row(group, "dev"), /leader\s+Ready.*MiB of \d+ MiB/s);
     const chart = group.getByRole("figure", { name: "Resident memory" });
-    await says(chart, /Limit\s*\d+ MiB/);
+    await expectText(chart, /Limit\s*\d+ MiB/);
     await eventually(async () => assert.match(await chart.locator("path.line").last().getAttribute("d"), /^M[\d. ]+L[\d. ]+/));
     await screenshot(page, "overview");
   });
@@ -122,7 +122,7 @@ test("flower dev", async (t) => {
     for (const [credit, error] of [["many", /credit must be an integer/], ["-1", /fault:invalid-row.*credit/s]]) {
       await field(dialog, "credit").fill(credit);
       await button(dialog, "Insert").click();
-      await says(dialog, error);
+      await expectText(dialog, error);
     }
     await screenshot(page, "insert");
     await field(dialog, "credit").fill("7");
@@ -155,12 +155,12 @@ test("flower dev", async (t) => {
     await mutate("__tables.write", { table: "orders", writes });
     await visit(page, "Tables", "orders");
     const first = page.locator("tbody tr:first-child td:nth-child(3)");
-    await says(first, /^60$/);
+    await expectText(first, /^60$/);
     await button(page, "Next").click();
-    await says(first, /^10$/);
+    await expectText(first, /^10$/);
     assert.ok(await button(page, "Next").isDisabled());
     await field(page, "Order").selectOption("Oldest first");
-    await says(first, /^1$/);
+    await expectText(first, /^1$/);
     await counts(page.locator("tbody tr"), 50);
   });
 
@@ -168,7 +168,7 @@ test("flower dev", async (t) => {
     await visit(page, "Functions", "richest");
     const read = () => page.getByRole("meter", { name: "Rows and index entries read" }).getAttribute("aria-valuenow");
     const three = Number(await read());
-    await says(region(page, "Reads"), /balance\.byValue/);
+    await expectText(region(page, "Reads"), /balance\.byValue/);
     await screenshot(page, "functions");
     await field(page, "n").fill("1");
     await button(page, "Run query").click();
@@ -179,7 +179,7 @@ test("flower dev", async (t) => {
     await eventually(async () => assert.deepEqual(await result(), [{ name: MARKUP, balance: 9000 }]));
     await field(page, "n").fill("0");
     await button(page, "Run query").click();
-    await says(region(page, "Result"), /invalid-args.*\/n/s);
+    await expectText(region(page, "Result"), /invalid-args.*\/n/s);
   });
 
   await t.test("a mutation shows its result or its fault", async () => {
@@ -189,7 +189,7 @@ test("flower dev", async (t) => {
     for (const [customer, outcome] of [[mallory, /fault:no-credit <img src=x/], [ada, /Committed.*"\w{16}"/s]]) {
       await field(page, "customer").fill(customer);
       await button(page, "Run mutation").click();
-      await says(region(page, "Result"), outcome);
+      await expectText(region(page, "Result"), outcome);
     }
   });
 
@@ -197,17 +197,17 @@ test("flower dev", async (t) => {
     await visit(page, "Tables", "customers");
     await button(page, `Edit ${ada}`).click();
     await dialog.getByRole("link", { name: "balance" }).click();
-    await says(page.locator(".cell pre"), /^3000$/);
-    await says(page.getByRole("list", { name: "Reads" }), new RegExp(`customers\\s+${ada}.*spent`, "s"));
+    await expectText(page.locator(".cell pre"), /^3000$/);
+    await expectText(page.getByRole("list", { name: "Reads" }), new RegExp(`customers\\s+${ada}.*spent`, "s"));
     await mutate("setCredit", { customer: ada, credit: 6000 });
-    await says(page.locator(".cell pre"), /^4000$/);
+    await expectText(page.locator(".cell pre"), /^4000$/);
     await screenshot(page, "derived");
     await page.getByRole("list", { name: "Reads" }).getByRole("link", { name: "spent" }).click();
-    await says(page.getByRole("list", { name: "Read by" }), /balance/);
-    await says(page.getByRole("list", { name: "Reads" }), /orders\.byCustomer/);
+    await expectText(page.getByRole("list", { name: "Read by" }), /balance/);
+    await expectText(page.getByRole("list", { name: "Reads" }), /orders\.byCustomer/);
     await field(page, "customer").fill("00000000ffff0000");
     await button(page, "Inspect").click();
-    await says(region(page, "Dependencies"), /not stored/);
+    await expectText(region(page, "Dependencies"), /not stored/);
   });
 
   await t.test("jobs are listed, retried and deleted", async () => {
@@ -215,7 +215,7 @@ test("flower dev", async (t) => {
     await visit(page, "Timers and queues");
     const jobs = region(page, "Jobs");
     await page.getByRole("link", { name: "welcome" }).click();
-    await says(row(jobs, "failed"), /<img src=x.* has no credit/);
+    await expectText(row(jobs, "failed"), /<img src=x.* has no credit/);
     await screenshot(page, "jobs");
     await mutate("setCredit", { customer: mallory, credit: 1 });
     await button(jobs, "Retry failed welcome").click();
@@ -225,7 +225,7 @@ test("flower dev", async (t) => {
     await page.getByRole("link", { name: "receipts" }).click();
     await row(jobs, '"order"').getByRole("button", { name: "Delete" }).click();
     await confirm(page, "Delete");
-    await says(jobs, /No jobs/);
+    await expectText(jobs, /No jobs/);
     assert.deepEqual((await admin("jobs/list", { name: "receipts", filter: "all" })).jobs, []);
 
     await page.getByRole("link", { name: "newYear" }).click();
@@ -244,21 +244,21 @@ test("flower dev", async (t) => {
     await region(other.page, "Result").waitFor();
     await visit(page, "Deployments");
     const bundle = (state) => row(region(page, "Bundles"), state);
-    await says(bundle("Staged"), /Ready to activate/);
+    await expectText(bundle("Staged"), /Ready to activate/);
     await screenshot(page, "deployments");
     await button(page, "Activate").click();
     await confirm(page, "Activate");
-    await says(bundle(/^Active/), new RegExp(hash.slice(0, 12)));
+    await expectText(bundle(/^Active/), new RegExp(hash.slice(0, 12)));
     await other.page.getByRole("link", { name: "hello" }).waitFor();
     await other.page.close();
     await button(page, "Roll back").click();
     await confirm(page, "Roll back");
-    await says(bundle(/^Active/), new RegExp(first.slice(0, 12)));
+    await expectText(bundle(/^Active/), new RegExp(first.slice(0, 12)));
   });
 
   await t.test("without a store, the backups view says how to set one", async () => {
     await visit(page, "Backups");
-    await says(page.getByRole("main"), /Backups are off.*FLOWER_BACKUP_URL/s);
+    await expectText(page.getByRole("main"), /Backups are off.*FLOWER_BACKUP_URL/s);
   });
 
   await t.test("it works through a port forward, and recovers when that breaks", async () => {
@@ -279,8 +279,8 @@ test("flower dev", async (t) => {
     await page.goto(`http://localhost:${port}/console/#/tables/customers`);
     await row(page, "Ada").waitFor();
     close();
-    await says(page.locator(".banner"), /does not respond/);
-    await says(region(page, "Rows"), /Not live/);
+    await expectText(page.locator(".banner"), /does not respond/);
+    await expectText(region(page, "Rows"), /Not live/);
     await mutate("addCustomer", { name: "Meanwhile" });
     await open();
     await row(page, "Meanwhile").waitFor();
@@ -303,7 +303,7 @@ test("two groups", async (t) => {
   await page.goto(dev.consoleUrl);
 
   await t.test("one node reports every member", async () => {
-    await says(page.getByRole("group", { name: "Nodes ready" }), /6 of 6/);
+    await expectText(page.getByRole("group", { name: "Nodes ready" }), /6 of 6/);
     for (const group of [0, 1]) {
       await counts(row(region(page, `Group ${group}`), `g${group}-`), 3);
       await counts(row(region(page, `Group ${group}`), "leader"), 1);
@@ -318,22 +318,22 @@ test("two groups", async (t) => {
     await button(row(page, "Wile"), `Edit ${wile}`).click();
     await field(page.getByRole("dialog"), "credit").fill("77");
     await confirm(page, "Save");
-    await says(row(page, "Wile").locator("td").nth(3), /^77$/);
+    await expectText(row(page, "Wile").locator("td").nth(3), /^77$/);
     assert.equal((await query("customer", { id: wile }, "acme")).credit, 77);
     assert.equal(await row(page, "Ada").count(), 0);
     await visit(page, "Derived values", "balance");
-    await says(page.locator(".cell pre"), /^77$/);
+    await expectText(page.locator(".cell pre"), /^77$/);
     await visit(page, "Deployments");
-    await says(row(region(page, "Partitions"), "acme"), /acme\s+1\s+active/);
+    await expectText(row(region(page, "Partitions"), "acme"), /acme\s+1\s+active/);
   });
 
   await t.test("each group takes a snapshot and passes a drill", async () => {
     await visit(page, "Backups");
     for (const group of [region(page, "Group 0"), region(page, "Group 1")]) {
       await button(group, "Take snapshot").click();
-      await says(group, /The snapshot succeeded.*Revisions \d.*console-\d+/s);
+      await expectText(group, /The snapshot succeeded.*Revisions \d.*console-\d+/s);
       await button(group, "Run restore drill").click();
-      await says(group, /The restore drill succeeded.*Passed/s);
+      await expectText(group, /The restore drill succeeded.*Passed/s);
     }
     await screenshot(page, "backups");
     const unknown = await fetch(`${dev.adminUrl}/v1/admin/groups/2/backup`, { method: "POST", body: '{"name": "x"}' });
@@ -345,12 +345,12 @@ test("two groups", async (t) => {
     const { pid } = dev.nodes.find(({ name }) => name === "g1-2");
     process.kill(pid, "SIGSTOP");
     try {
-      await says(region(page, "Group 1"), /Degraded.*Unreachable/s);
+      await expectText(region(page, "Group 1"), /Degraded.*Unreachable/s);
       await screenshot(page, "degraded");
     } finally {
       process.kill(pid, "SIGCONT");
     }
-    await says(region(page, "Group 1"), /Healthy/);
+    await expectText(region(page, "Group 1"), /Healthy/);
   });
   assert.deepEqual(errors, []);
 });
@@ -377,17 +377,17 @@ test("a node with tokens", async (t) => {
     await page.goto(`${adminUrl}/console/`);
     await field(page, "Admin token").fill(secret("client"));
     await button(page, "Sign in").click();
-    await says(page.getByRole("alert"), /unauthenticated/);
+    await expectText(page.getByRole("alert"), /unauthenticated/);
     await screenshot(page, "sign-in");
     await field(page, "Admin token").fill(secret("admin"));
     await button(page, "Sign in").click();
-    await says(page.getByRole("main"), /has not joined a cluster.*No leader.*Not ready/s);
+    await expectText(page.getByRole("main"), /has not joined a cluster.*No leader.*Not ready/s);
   });
 
   await t.test("an open view follows the first deployment", async () => {
     await admin("bootstrap", { fence: {}, cluster: "shop", group: 0, member, address, size: 1 });
     await page.getByRole("link", { name: "Tables" }).click();
-    await says(page.getByRole("main"), /No application is deployed/);
+    await expectText(page.getByRole("main"), /No application is deployed/);
     execFileSync(process.env.FLOWER, ["deploy", APP, "--admin-url", adminUrl, "--auth-dir", auth], { stdio: "pipe" });
     await mutate("addCustomer", { name: "Ada" });
     await row(page, "Ada").waitFor();
@@ -395,7 +395,7 @@ test("a node with tokens", async (t) => {
 
   await t.test("a query's exception is shown, although clients do not get it", async () => {
     await visit(page, "Functions", "broken");
-    await says(region(page, "Exception"), /out of petals/);
+    await expectText(region(page, "Exception"), /out of petals/);
     assert.doesNotMatch(await region(page, "Result").innerText(), /out of petals/);
   });
 
@@ -404,10 +404,10 @@ test("a node with tokens", async (t) => {
     await page.reload();
     await field(page, "Admin token").waitFor();
     await page.goto(`${adminUrl}/console/#token=${encodeURIComponent(secret("admin"))}`);
-    await says(region(page, "Group 0"), /Healthy/);
+    await expectText(region(page, "Group 0"), /Healthy/);
     assert.equal(page.url(), `${adminUrl}/console/#/overview`);
     await page.reload();
-    await says(region(page, "Group 0"), /Healthy/);
+    await expectText(region(page, "Group 0"), /Healthy/);
   });
 
   await t.test("a revoked token returns to the sign-in form", async () => {

@@ -10,14 +10,14 @@ import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 
 /** How long to wait for something that must happen. Only a failing test takes this long. */
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** Loads a package from node/tests/npm. */
 export const requireTool = createRequire(join(process.env.TOOLS, "package.json"));
 
 /** Repeats `check` until it does not throw, and returns its result. */
 export async function eventually(check) {
-  const deadline = Date.now() + PATIENCE_MS;
+  const deadline = Date.now() + TIMEOUT_MS;
   while (true) {
     try {
       return await check();
@@ -73,7 +73,7 @@ export async function startDev(app, { cwd, env, replicas = 1, groups = 1 } = {})
       if (["deployed", "refused"].includes(events.at(-1).event)) resolve();
     });
   });
-  await Promise.race([deployed, exited, sleep(2 * PATIENCE_MS, null, { ref: false })]);
+  await Promise.race([deployed, exited, sleep(2 * TIMEOUT_MS, null, { ref: false })]);
   const named = (name) => events.filter(({ event }) => event === name);
   if (named("deployed").length === 0) {
     await stop();
@@ -86,7 +86,7 @@ export async function startDev(app, { cwd, env, replicas = 1, groups = 1 } = {})
 export function startBrowser() {
   return requireTool("playwright-core").chromium.launch({
     executablePath: process.env.CHROMIUM,
-    timeout: 2 * PATIENCE_MS,
+    timeout: 2 * TIMEOUT_MS,
     args: [
       "--disable-background-networking",
       "--disable-component-update",
@@ -106,7 +106,7 @@ export function startBrowser() {
  */
 export async function openPage(browser, options) {
   const context = await browser.newContext({ viewport: { width: 1280, height: 800 }, ...options });
-  context.setDefaultTimeout(PATIENCE_MS);
+  context.setDefaultTimeout(TIMEOUT_MS);
   if (process.env.CONSOLE_FROM) {
     await context.route("**/console/**/*.{js,css}", (route) => {
       const name = new URL(route.request().url()).pathname.replace("/console/", "");

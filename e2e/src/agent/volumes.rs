@@ -18,7 +18,7 @@ const PROVISIONER: &str = "flowerdb.dev/e2e-local";
 const CLASSES: [&str; 2] = ["flower-local", "flower-expandable"];
 const NODE: &str = "volume.kubernetes.io/selected-node";
 /// Minimum size of an XFS file system.
-const LEAST: u64 = 300 << 20;
+const MIN_BYTES: u64 = 300 << 20;
 
 /// The provisioner.
 pub struct Volumes {
@@ -89,14 +89,14 @@ impl Volumes {
             .spec
             .as_ref()
             .and_then(|spec| spec.resources.as_ref()?.requests.as_ref());
-        let asked = &requests
+        let requested = &requests
             .and_then(|requests| requests.get("storage"))
-            .context("no size is asked")?
+            .context("the claim requests no size")?
             .0;
-        let bytes = bytes(asked)?;
+        let bytes = bytes(requested)?;
         ensure!(
-            bytes >= LEAST,
-            "{asked} is less than the smallest volume, 300Mi"
+            bytes >= MIN_BYTES,
+            "{requested} is less than the smallest volume, 300Mi"
         );
         let image = self.image(&name)?;
         if !image.exists() {
@@ -109,7 +109,7 @@ impl Volumes {
         let volume: PersistentVolume = serde_json::from_value(json!({
             "metadata": {"name": name, "annotations": {"pv.kubernetes.io/provisioned-by": PROVISIONER}},
             "spec": {
-                "capacity": {"storage": asked},
+                "capacity": {"storage": requested},
                 "accessModes": claim.spec.as_ref().and_then(|spec| spec.access_modes.clone()),
                 "persistentVolumeReclaimPolicy": "Delete",
                 "storageClassName": class(claim),
@@ -127,7 +127,10 @@ impl Volumes {
             },
         }))?;
         volumes.create(&PostParams::default(), &volume).await?;
-        println!("{} made {name}, {asked} on {node}", jiff::Timestamp::now());
+        println!(
+            "{} made {name}, {requested} on {node}",
+            jiff::Timestamp::now()
+        );
         Ok(())
     }
 
@@ -138,7 +141,7 @@ impl Volumes {
         claim: &PersistentVolumeClaim,
     ) -> Result<()> {
         let object = serde_json::to_value(claim)?;
-        let (Some(name), Some(asked), Some(has), Some(_)) = (
+        let (Some(name), Some(requested), Some(capacity), Some(_)) = (
             object["spec"]["volumeName"].as_str(),
             object["spec"]["resources"]["requests"]["storage"].as_str(),
             object["status"]["capacity"]["storage"].as_str(),
@@ -147,14 +150,14 @@ impl Volumes {
             return Ok(());
         };
         // Like a storage system at its capacity, leave requests above 1 TiB unfinished.
-        if bytes(asked)? <= bytes(has)? || bytes(asked)? > 1 << 40 {
+        if bytes(requested)? <= bytes(capacity)? || bytes(requested)? > 1 << 40 {
             return Ok(());
         }
         let image = self.image(name)?;
         std::fs::File::options()
             .write(true)
             .open(&image)?
-            .set_len(bytes(asked)?)?;
+            .set_len(bytes(requested)?)?;
         let device = loop_device(&image.display().to_string()).await?;
         run(
             "losetup",
@@ -162,7 +165,7 @@ impl Volumes {
         )
         .await?;
         run("xfs_growfs", &[self.mount(name).await?]).await?;
-        let grown = |part: &str| Patch::Merge(json!({part: {"capacity": {"storage": asked}}}));
+        let grown = |part: &str| Patch::Merge(json!({part: {"capacity": {"storage": requested}}}));
         let params = PatchParams::default();
         volumes.patch(name, &params, &grown("spec")).await?;
         Api::<PersistentVolumeClaim>::namespaced(

@@ -76,7 +76,7 @@ pub async fn ready(paths: &Paths) -> Result<()> {
     let kubectl = programs::path("kubectl")?;
     let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
     wait_for(
-        "the API server answers",
+        "the API server responds",
         Duration::from_secs(90),
         || async {
             check(paths, "etcd")?;

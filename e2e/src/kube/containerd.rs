@@ -115,7 +115,7 @@ fn network(folder: &Path, node: Node) -> serde_json::Value {
 /// Waits until it responds.
 pub async fn ready(paths: &Paths, node: Node) -> Result<()> {
     wait_for(
-        &format!("containerd of {} answers", node.name()),
+        &format!("containerd of {} responds", node.name()),
         Duration::from_secs(30),
         || async {
             check(paths, &format!("containerd-{}", node.name()))?;

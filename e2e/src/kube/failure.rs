@@ -40,7 +40,7 @@ pub async fn back(paths: &Paths, node: Node) -> Result<()> {
 }
 
 /// Waits until the node controller has noticed that the node is unresponsive.
-pub async fn noticed(paths: &Paths, node: Node) -> Result<()> {
+pub async fn wait_until_not_ready(paths: &Paths, node: Node) -> Result<()> {
     is_ready(paths, node, "Unknown").await
 }
 

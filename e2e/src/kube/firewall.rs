@@ -41,15 +41,15 @@ pub async fn down(paths: &Paths) -> Result<()> {
         return Ok(());
     }
     stop(paths, NAME).await?;
-    network::remove_rules("iptables", is_its_own).await?;
+    network::remove_rules("iptables", is_firewall_object).await?;
     let sets = run("ipset", &["list", "-name"]).await?;
-    for set in sets.lines().filter(|set| is_its_own(set)) {
+    for set in sets.lines().filter(|set| is_firewall_object(set)) {
         run("ipset", &["destroy", set]).await?;
     }
     Ok(())
 }
 
-fn is_its_own(name: &str) -> bool {
+fn is_firewall_object(name: &str) -> bool {
     [
         "KUBE-ROUTER-",
         "KUBE-POD-FW-",

@@ -90,7 +90,8 @@ fn cgroup(node: Node) -> Result<()> {
     for root in crate::host::cgroup_roots()? {
         let parent = root.join("flower-e2e");
         let folder = root.join(node.cgroup().trim_start_matches('/'));
-        std::fs::create_dir_all(&folder).with_context(|| format!("making {}", folder.display()))?;
+        std::fs::create_dir_all(&folder)
+            .with_context(|| format!("creating {}", folder.display()))?;
         // A new cpuset is empty, and nothing may run in an empty one.
         for (above, below) in [(&root, &parent), (&parent, &folder)] {
             for file in ["cpuset.cpus", "cpuset.mems"] {

@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::Test;
 use super::conditions::reported;
-use super::refusals::lives;
-use crate::cluster::Scene;
+use super::refusals::pod_restarts;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::kube::kubectl_apply;
 use crate::progress::wait_for;
@@ -21,35 +21,35 @@ const LIMIT: Duration = Duration::from_secs(180);
 pub const QUOTA: Test = Test {
     name: "quota",
     in_ci: true,
-    what: "a pod survives a stale eviction, a respelled quantity and a change above the quota",
-    run: |scene| Box::pin(quota(scene)),
+    description: "a pod survives a stale eviction, a respelled quantity and a change above the quota",
+    run: |fixture| Box::pin(quota(fixture)),
 };
 
 /// A UID policy is shown in the status, and pods start with IDs set or omitted.
 pub const UID_RANGE: Test = Test {
     name: "uid-range",
     in_ci: false,
-    what: "a UID policy is shown in the status, and pods start with IDs set or omitted",
-    run: |scene| Box::pin(uid_range(scene)),
+    description: "a UID policy is shown in the status, and pods start with IDs set or omitted",
+    run: |fixture| Box::pin(uid_range(fixture)),
 };
 
 fn memory(limit: &str) -> Value {
     json!({"resources": {"limits": {"memory": limit}}})
 }
 
-async fn quota(scene: Scene) -> Result<String> {
+async fn quota(fixture: Fixture) -> Result<String> {
     let quota = json!({
         "apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "team"},
         "spec": {"hard": {"limits.memory": "600Mi", "pods": "1"}},
     });
-    scene.apply(&quota).await?;
-    let flower = Flower::new(&scene, "db");
+    fixture.apply(&quota).await?;
+    let flower = Flower::new(&fixture, "db");
     let resources = json!({"requests": {"cpu": 0.05}, "limits": {"memory": "0.5Gi"}});
     flower
         .apply(json!({"replicas": 1, "resources": resources}))
         .await?;
     flower.ready(LIMIT).await?;
-    let before = lives(&flower).await?;
+    let before = pod_restarts(&flower).await?;
 
     flower.change(memory("512Mi")).await?;
     flower.ready(LIMIT).await?;
@@ -61,15 +61,21 @@ async fn quota(scene: Scene) -> Result<String> {
         "exceeded quota: team",
     )
     .await?;
-    ensure!(lives(&flower).await? == before, "the pod was restarted");
+    ensure!(
+        pod_restarts(&flower).await? == before,
+        "the pod was restarted"
+    );
 
     // Less memory takes a restart, and the new pod fits only once the old one is gone.
     flower.change(memory("448Mi")).await?;
     flower.ready(LIMIT).await?;
-    ensure!(lives(&flower).await? != before, "the pod was not restarted");
+    ensure!(
+        pod_restarts(&flower).await? != before,
+        "the pod was not restarted"
+    );
 
     // Last, because even a refused eviction uses up the disruption budget for two minutes.
-    let pods = Api::namespaced(scene.cluster.client.clone(), &scene.namespace);
+    let pods = Api::namespaced(fixture.cluster.client.clone(), &fixture.namespace);
     let (name, old_uid, _) = &before[0];
     let evicted = wait_for("the budget allows an eviction", LIMIT, || async {
         match evict_pod(&pods, name, old_uid.as_str().unwrap_or_default()).await {
@@ -91,24 +97,24 @@ async fn quota(scene: Scene) -> Result<String> {
     Ok("restarted only for the change that fits the quota; a stale eviction got 409".to_owned())
 }
 
-async fn uid_range(scene: Scene) -> Result<String> {
-    let policy = include_str!("uid-range.yaml").replace("NAMESPACE", &scene.namespace);
-    kubectl_apply(&scene.cluster.paths, &policy).await?;
-    let result = under_policy(&scene).await;
+async fn uid_range(fixture: Fixture) -> Result<String> {
+    let policy = include_str!("uid-range.yaml").replace("NAMESPACE", &fixture.namespace);
+    kubectl_apply(&fixture.cluster.paths, &policy).await?;
+    let result = under_policy(&fixture).await;
     let kinds = "validatingadmissionpolicybinding,validatingadmissionpolicy";
-    scene
+    fixture
         .cluster
         .kubectl(&["delete", kinds, "uid-range"])
         .await?;
     result
 }
 
-async fn under_policy(scene: &Scene) -> Result<String> {
-    let flower = Flower::new(scene, "db");
+async fn under_policy(fixture: &Fixture) -> Result<String> {
+    let flower = Flower::new(fixture, "db");
     flower.apply(json!({"replicas": 1})).await?;
     // The API server loads a new policy asynchronously, so the first pod may get through.
     wait_for("the policy rejects the pod", LIMIT, || async {
-        scene.delete("Pod", &flower.pod(0)).await?;
+        fixture.delete("Pod", &flower.pod(0)).await?;
         let object = flower.object().await?;
         ensure!(
             object["status"]["plan"]["hold"] == "PodRejected",
@@ -125,7 +131,7 @@ async fn under_policy(scene: &Scene) -> Result<String> {
             .change(json!({"pod": {"securityContext": ids}}))
             .await?;
         flower.ready(LIMIT).await?;
-        let pod = scene.get("Pod", &flower.pod(0)).await?;
+        let pod = fixture.get("Pod", &flower.pod(0)).await?;
         let context = &pod["spec"]["securityContext"];
         ensure!(context["runAsUser"] == user, "the pod has {context}");
     }

@@ -7,9 +7,9 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use super::refusals::lives;
+use super::refusals::pod_restarts;
 use super::scales::claims;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::{self, OPERATOR, OPERATOR_NAMESPACE, helm};
 use crate::flower::Flower;
 use crate::progress::wait_for;
@@ -19,21 +19,21 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "adoption",
     in_ci: true,
-    what: "reinstalling the operator's chart restarts no pod, and a recreated FlowerCluster adopts its volumes",
-    run: |scene| Box::pin(run(scene)),
+    description: "reinstalling the operator's chart restarts no pod, and a recreated FlowerCluster adopts its volumes",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let spec = json!({"replicas": 3, "volumeClaims": {"whenDeleted": "Retain"}});
     flower.apply(spec.clone()).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.flows(Duration::from_secs(30)).await?;
-    let before = lives(&flower).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
+    let before = pod_restarts(&flower).await?;
 
     helm(
-        &scene.cluster.paths,
+        &fixture.cluster.paths,
         &[
             "uninstall",
             OPERATOR,
@@ -44,10 +44,10 @@ async fn run(scene: Scene) -> Result<String> {
     )
     .await?;
     flower.object().await?;
-    work.flows(Duration::from_secs(30)).await?;
-    deploy::charts(&scene.cluster.paths).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
+    deploy::charts(&fixture.cluster.paths).await?;
     flower.ready(Duration::from_secs(120)).await?;
-    let after = lives(&flower).await?;
+    let after = pod_restarts(&flower).await?;
     ensure!(
         before == after,
         "the pods were {before:?} and are {after:?}"
@@ -55,18 +55,21 @@ async fn run(scene: Scene) -> Result<String> {
     let history = work.finish().await?;
 
     let members = member_ids(&flower).await?;
-    let volumes = claims(&scene).await?;
-    scene.delete("FlowerCluster", &flower.name).await?;
+    let volumes = claims(&fixture).await?;
+    fixture.delete("FlowerCluster", &flower.name).await?;
     wait_for("the pods are gone", Duration::from_secs(120), || async {
         let left = flower.pods().await?.len();
         ensure!(left == 0, "{left} are left");
         Ok(())
     })
     .await?;
-    ensure!(claims(&scene).await? == volumes, "the claims did not stay");
+    ensure!(
+        claims(&fixture).await? == volumes,
+        "the claims did not stay"
+    );
     flower.apply(spec).await?;
     flower.ready(Duration::from_secs(180)).await?;
-    ensure!(claims(&scene).await? == volumes, "the claims are others");
+    ensure!(claims(&fixture).await? == volumes, "the claims are others");
     let again = member_ids(&flower).await?;
     ensure!(
         members == again,
@@ -75,11 +78,11 @@ async fn run(scene: Scene) -> Result<String> {
     // Read everything back again, now from the adopted volumes.
     let rows = crate::workload::Caller::of(&flower).await?;
     let page = rows
-        .query_patiently("page", "fresh", &json!({"client": 0, "after": 0}))
+        .query_with_retries("page", "fresh", &json!({"client": 0, "after": 0}))
         .await?;
     ensure!(
         page.as_array().is_some_and(|rows| !rows.is_empty()),
-        "the rows are not there: {page}"
+        "the rows are missing: {page}"
     );
     Ok(format!(
         "no restart by the operator's absence, {} mutations meanwhile; the same members {again:?}",
@@ -88,7 +91,7 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 async fn member_ids(flower: &Flower) -> Result<Vec<String>> {
-    wait_for("three members answer", Duration::from_secs(60), || async {
+    wait_for("three members respond", Duration::from_secs(60), || async {
         let reports = flower.reports().await?;
         let ids: Vec<_> = reports
             .values()

@@ -11,7 +11,7 @@ use super::{
     conditions::reported,
     metrics,
 };
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::step;
 use crate::s3::S3;
@@ -21,20 +21,20 @@ use crate::workload::Caller;
 pub const TEST: Test = Test {
     name: "auto-restore",
     in_ci: false,
-    what: "backup.autoRestore holds while the store is down, starts empty, and restores the newest generation after each deletion of the namespace, which fires no alert",
-    run: |scene| Box::pin(run(scene)),
+    description: "backup.autoRestore holds while the store is down, starts empty, and restores the newest generation after each deletion of the namespace, which fires no alert",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(420);
 const ROWS: u64 = 20;
 
-async fn run(mut scene: Scene) -> Result<String> {
+async fn run(mut fixture: Fixture) -> Result<String> {
     let mut server = S3::s3s().await?;
     server.stop().await?;
     let mut previous: Option<String> = None;
     for generation in 0..3 {
-        let flower = Flower::new(&scene, "db");
-        let backup = json!({"store": server.store(&scene).await?, "autoRestore": true});
+        let flower = Flower::new(&fixture, "db");
+        let backup = json!({"store": server.store(&fixture).await?, "autoRestore": true});
         flower.apply(json!({"backup": backup})).await?;
         if generation == 0 {
             reported(&flower, "Progressing", "SourceUnknown", "cannot be listed").await?;
@@ -53,7 +53,7 @@ async fn run(mut scene: Scene) -> Result<String> {
         let caller = Caller::of(&flower).await?;
         for client in 0..generation {
             let rows = caller
-                .query_patiently("page", "fresh", &json!({"client": client, "after": 0}))
+                .query_with_retries("page", "fresh", &json!({"client": client, "after": 0}))
                 .await?;
             ensure!(
                 rows.as_array().map(Vec::len) == Some(ROWS as usize),
@@ -63,16 +63,16 @@ async fn run(mut scene: Scene) -> Result<String> {
         if generation < 2 {
             write(&flower, generation).await?;
             previous = Some(flower.shows("/clusterId", "").await?);
-            scene = step(
+            fixture = step(
                 "deleting the namespace",
-                Scene::open(&scene.cluster, &scene.namespace),
+                Fixture::open(&fixture.cluster, &fixture.namespace),
             )
             .await?;
         }
     }
     let fired = format!(
         r#"max_over_time(ALERTS{{alertname="FlowerNoLeader", alertstate="firing", namespace="{}"}}[30m])"#,
-        scene.namespace
+        fixture.namespace
     );
     let found = metrics::query("query", &[("query", &fired)]).await?;
     ensure!(found["result"][0].is_null(), "an alert fired: {found}");
@@ -87,11 +87,11 @@ async fn write(flower: &Flower, client: u32) -> Result<()> {
     let caller = Caller::of_leader(flower).await?;
     for seq in 1..=ROWS {
         let args = json!({"client": client, "seq": seq, "note": "kept"});
-        let answer = caller
+        let response = caller
             .mutate("add", &format!("{client}-{seq}"), &args)
             .await?;
-        ensure!(answer.status == 200, "{}", answer.body);
+        ensure!(response.status == 200, "{}", response.body);
     }
     request(flower, "last").await?;
-    reaches(&flower.scene, "last", &["Completed"]).await
+    reaches(&flower.fixture, "last", &["Completed"]).await
 }

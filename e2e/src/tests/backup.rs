@@ -11,7 +11,7 @@ use super::{
     loaded::{self, Load, ledger},
     metrics,
 };
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{Flower, JOBS};
 use crate::progress::{Ended, step, wait_for};
 use crate::s3::{self, S3};
@@ -22,16 +22,16 @@ use crate::workload::{Caller, Workload};
 pub const S3S: Test = Test {
     name: "backup-s3s",
     in_ci: false,
-    what: "two groups archive through a failover and a store outage; the namespace is deleted and restored, also to a point in time",
-    run: |scene| Box::pin(async { run(scene, S3::s3s().await?).await }),
+    description: "two groups archive through a failover and a store outage; the namespace is deleted and restored, also to a point in time",
+    run: |fixture| Box::pin(async { run(fixture, S3::s3s().await?).await }),
 };
 
 /// Against SeaweedFS.
 pub const SEAWEEDFS: Test = Test {
     name: "backup-seaweedfs",
     in_ci: false,
-    what: "the same backups and restores against SeaweedFS",
-    run: |scene| Box::pin(async { run(scene, S3::seaweedfs().await?).await }),
+    description: "the same backups and restores against SeaweedFS",
+    run: |fixture| Box::pin(async { run(fixture, S3::seaweedfs().await?).await }),
 };
 
 const LIMIT: Duration = Duration::from_secs(300);
@@ -39,9 +39,9 @@ const LIMIT: Duration = Duration::from_secs(300);
 /// A client number that no workload uses.
 const MISTAKE: u32 = 99;
 
-async fn run(scene: Scene, mut server: S3) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
-    let backup = json!({"store": server.store(&scene).await?, "drillSchedule": "0 4 * * *"});
+async fn run(fixture: Fixture, mut server: S3) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
+    let backup = json!({"store": server.store(&fixture).await?, "drillSchedule": "0 4 * * *"});
     let source = format!("{}{JOBS}", ledger());
     let load = Load::extended(&flower, 2, json!({"groups": 2, "backup": backup}), &source).await?;
     let work = Workload::start(&flower, 1, Duration::from_millis(100)).await?;
@@ -60,13 +60,13 @@ async fn run(scene: Scene, mut server: S3) -> Result<String> {
     ensure!(!mistake(&flower).await?, "the first call was a replay");
     step("archiving", archived(&flower, Timestamp::now())).await?;
     let id = flower.shows("/clusterId", "").await?;
-    let scene = step(
+    let fixture = step(
         "deleting the namespace",
-        Scene::open(&scene.cluster, &scene.namespace),
+        Fixture::open(&fixture.cluster, &fixture.namespace),
     )
     .await?;
 
-    let store = server.store(&scene).await?;
+    let store = server.store(&fixture).await?;
     let spec = json!({"groups": 2, "restore": {"store": store}, "backup": backup});
     flower.apply_app(&loaded::app(&source).await?, spec).await?;
     step("restore", flower.ready(LIMIT)).await?;
@@ -74,12 +74,12 @@ async fn run(scene: Scene, mut server: S3) -> Result<String> {
         flower.shows("/clusterId", "").await? != id,
         "the cluster id was reused"
     );
-    let earlier = Flower::new(&scene, "earlier");
+    let earlier = Flower::new(&fixture, "earlier");
     step("point-in-time restore", restore_to(&earlier, &id, before)).await?;
     for (restored, has_mistake) in [(&flower, true), (&earlier, false)] {
         let caller = Caller::of(restored).await?;
-        history.holds(&caller).await?;
-        acme.holds(&caller.clone().within("acme")).await?;
+        history.verify(&caller).await?;
+        acme.verify(&caller.clone().within("acme")).await?;
         let rows = caller
             .query("page", "fresh", &json!({"client": MISTAKE, "after": 0}))
             .await?;
@@ -104,12 +104,12 @@ async fn run(scene: Scene, mut server: S3) -> Result<String> {
 /// Sends the mutation that the point-in-time restore undoes, and returns whether it was replayed.
 async fn mistake(flower: &Flower) -> Result<bool> {
     let args = json!({"client": MISTAKE, "seq": 1, "note": "mistake"});
-    let answer = Caller::of(flower)
+    let response = Caller::of(flower)
         .await?
         .mutate("add", "mistake", &args)
         .await?;
-    ensure!(answer.status == 200, "{}", answer.body);
-    Ok(answer.replayed)
+    ensure!(response.status == 200, "{}", response.body);
+    Ok(response.replayed)
 }
 
 /// Creates a FlowerBackup.
@@ -118,16 +118,16 @@ pub async fn request(flower: &Flower, name: &str) -> Result<Value> {
         "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerBackup",
         "metadata": {"name": name}, "spec": {"clusterName": flower.name},
     });
-    flower.scene.apply(&backup).await
+    flower.fixture.apply(&backup).await
 }
 
 /// Waits until a FlowerBackup is in one of `phases`.
-pub async fn reaches(scene: &Scene, name: &str, phases: &[&str]) -> Result<()> {
+pub async fn reaches(fixture: &Fixture, name: &str, phases: &[&str]) -> Result<()> {
     wait_for(
         &format!("FlowerBackup {name} is {phases:?}"),
         LIMIT,
         || async {
-            let status = scene.get("FlowerBackup", name).await?["status"].take();
+            let status = fixture.get("FlowerBackup", name).await?["status"].take();
             let reached = phases.iter().any(|phase| status["phase"] == *phase);
             ensure!(
                 reached || status["completedAt"].is_null(),
@@ -144,20 +144,20 @@ async fn failover(flower: &Flower, server: &S3) -> Result<()> {
     let (leader, _) = flower.wait_leader().await?;
     server.stall(true);
     request(flower, "manual").await?;
-    reaches(&flower.scene, "manual", &["Running", "Completed"]).await?;
+    reaches(&flower.fixture, "manual", &["Running", "Completed"]).await?;
     server.stalled().await?;
     flower.kill(&leader).await?;
     server.stall(false);
-    reaches(&flower.scene, "manual", &["Completed"]).await
+    reaches(&flower.fixture, "manual", &["Completed"]).await
 }
 
 async fn outage(flower: &Flower, load: &Load, server: &mut S3) -> Result<()> {
     server.stop().await?;
     flower.shows("/conditions", "ArchivingFailed").await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     let alert = format!(
         r#"ALERTS{{alertname="FlowerBackupFailing", namespace="{}"}}"#,
-        flower.scene.namespace
+        flower.fixture.namespace
     );
     wait_for("the alert is active", LIMIT, || async {
         let found = metrics::query("query", &[("query", &alert)]).await?;
@@ -180,13 +180,13 @@ async fn archived(flower: &Flower, time: Timestamp) -> Result<()> {
 
 /// Starts with wrong credentials and a time outside the window, and corrects them in turn.
 async fn restore_to(flower: &Flower, source: &str, time: Timestamp) -> Result<()> {
-    let store = s3::store(&flower.scene, "wrong", "not-the-secret-key").await?;
+    let store = s3::store(&flower.fixture, "wrong", "not-the-secret-key").await?;
     let restore = json!({"store": store, "clusterId": source, "time": "2020-01-01T00:00:00Z"});
     let object = json!({
         "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerCluster", "metadata": {"name": flower.name},
         "spec": {"groups": 2, "replicas": 1, "storage": {"size": "400Mi"}, "restore": restore},
     });
-    flower.scene.apply(&object).await?;
+    flower.fixture.apply(&object).await?;
     for (error, correction) in [
         ("credentials", json!({"store": {"secretName": "s3"}})),
         ("window", json!({"time": time.to_string()})),

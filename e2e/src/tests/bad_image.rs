@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::workload::Workload;
@@ -16,12 +16,12 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "bad-image",
     in_ci: false,
-    what: "a missing image stops the rollout at one pod, and a corrected spec resumes it without losing an acknowledged write",
-    run: |scene| Box::pin(run(scene)),
+    description: "a missing image stops the rollout at one pod, and a corrected spec resumes it without losing an acknowledged write",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
@@ -45,12 +45,12 @@ async fn run(scene: Scene) -> Result<String> {
     flower.ready(Duration::from_secs(120)).await?;
     let history = work.finish().await?;
 
-    scene.get("PodMonitor", &flower.name).await?;
+    fixture.get("PodMonitor", &flower.name).await?;
     flower
         .change(json!({"monitoring": {"podMonitor": false}}))
         .await?;
     wait_for("the PodMonitor to go", Duration::from_secs(60), || async {
-        let there = scene.get("PodMonitor", &flower.name).await.is_ok();
+        let there = fixture.get("PodMonitor", &flower.name).await.is_ok();
         ensure!(!there, "it is still there");
         Ok(())
     })

@@ -5,18 +5,18 @@ use kube::api::{Patch, PatchParams, PostParams, ValidationDirective};
 use serde_json::{Value, json};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::paths::root;
 
 /// The `cel` test.
 pub const TEST: Test = Test {
     name: "cel",
     in_ci: true,
-    what: "the real API server accepts and rejects specs according to the CRD's rules",
-    run: |scene| Box::pin(run(scene)),
+    description: "the real API server accepts and rejects specs according to the CRD's rules",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
+async fn run(fixture: Fixture) -> Result<String> {
     let file = root().join("operator/tests/cel.yaml");
     let text =
         std::fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;
@@ -28,7 +28,9 @@ async fn run(scene: Scene) -> Result<String> {
         let expected = case["accepted"]
             .as_bool()
             .with_context(|| format!("{what}: accepted or not?"))?;
-        let got = tried(&scene, case).await.with_context(|| what.to_owned())?;
+        let got = rejection(&fixture, case)
+            .await
+            .with_context(|| what.to_owned())?;
         ensure!(
             got.is_none() == expected,
             "{what}: {}",
@@ -45,9 +47,9 @@ async fn run(scene: Scene) -> Result<String> {
 
 /// The API server's reason for rejecting a case; `None` if it accepts it. A creation stores
 /// nothing. An update needs a stored object, which is paused so that the operator leaves it alone.
-async fn tried(scene: &Scene, case: &Value) -> Result<Option<String>> {
+async fn rejection(fixture: &Fixture, case: &Value) -> Result<Option<String>> {
     let name = case["name"].as_str().unwrap_or("orders");
-    let api = scene.api("FlowerCluster");
+    let api = fixture.api("FlowerCluster");
     let object = |spec: &Value| {
         json!({
             "apiVersion": "flowerdb.dev/v1alpha1",
@@ -57,7 +59,7 @@ async fn tried(scene: &Scene, case: &Value) -> Result<Option<String>> {
         })
     };
     let old = &case["old"];
-    let answer = if old.is_null() {
+    let response = if old.is_null() {
         let mut params = PatchParams::apply("flower-e2e-test").force().dry_run();
         params.field_validation = Some(ValidationDirective::Strict);
         api.patch(name, &params, &Patch::Apply(object(&case["spec"])))
@@ -77,11 +79,11 @@ async fn tried(scene: &Scene, case: &Value) -> Result<Option<String>> {
         let updated = api
             .replace(name, &params, &serde_json::from_value(next)?)
             .await;
-        scene.delete("FlowerCluster", name).await?;
-        gone(scene, name).await?;
+        fixture.delete("FlowerCluster", name).await?;
+        gone(fixture, name).await?;
         updated
     };
-    match answer {
+    match response {
         Ok(_) => Ok(None),
         Err(kube::Error::Api(status)) if status.code == 422 => Ok(Some(status.message.clone())),
         Err(error) => Err(error.into()),
@@ -89,12 +91,12 @@ async fn tried(scene: &Scene, case: &Value) -> Result<Option<String>> {
 }
 
 /// Waits until an object is gone. The operator removes its own finalizer.
-async fn gone(scene: &Scene, name: &str) -> Result<()> {
+async fn gone(fixture: &Fixture, name: &str) -> Result<()> {
     crate::progress::wait_for(
         "the object is gone",
         std::time::Duration::from_secs(60),
         || async {
-            let left = scene.find("FlowerCluster", name).await?;
+            let left = fixture.find("FlowerCluster", name).await?;
             ensure!(left.is_none(), "it is still there");
             Ok(())
         },

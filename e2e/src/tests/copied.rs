@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::Test;
 use super::conditions::reported;
-use super::refusals::lives;
-use crate::cluster::Scene;
+use super::refusals::pod_restarts;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::workload::Caller;
@@ -20,25 +20,25 @@ const LIMIT: Duration = Duration::from_secs(180);
 pub const TEST: Test = Test {
     name: "copied",
     in_ci: true,
-    what: "copied volumes stay offline until forked, and never affect their source",
-    run: |scene| Box::pin(run(scene)),
+    description: "copied volumes stay offline until forked, and never affect their source",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let source = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let source = Flower::new(&fixture, "db");
     source.apply(json!({"replicas": 1})).await?;
     let source_id = source.ready(LIMIT).await?["status"]["clusterId"].clone();
     add(&source, 1).await?;
-    let before = lives(&source).await?;
+    let before = pod_restarts(&source).await?;
 
-    let other = Scene::open(&scene.cluster, &format!("{}-restored", scene.namespace)).await?;
+    let other = Fixture::open(&fixture.cluster, &format!("{}-restored", fixture.namespace)).await?;
     let copy = Flower::new(&other, "db");
     restore(&source, &copy).await?;
     let annotation = format!("flowerdb.dev/fork={}/db", other.namespace);
     reported(&copy, "Degraded", "CopiedVolumes", &annotation).await?;
     add(&source, 2).await?;
 
-    scene
+    fixture
         .cluster
         .kubectl(&[
             "annotate",
@@ -59,7 +59,7 @@ async fn run(scene: Scene) -> Result<String> {
         let args = json!({"client": 0, "after": 0});
         let page = Caller::of(flower)
             .await?
-            .query_patiently("page", "fresh", &args)
+            .query_with_retries("page", "fresh", &args)
             .await?;
         let rows: Vec<Value> = page
             .as_array()
@@ -69,7 +69,10 @@ async fn run(scene: Scene) -> Result<String> {
             .collect();
         ensure!(rows == expected, "expected rows {expected:?}, found {page}");
     }
-    ensure!(lives(&source).await? == before, "the source restarted");
+    ensure!(
+        pod_restarts(&source).await? == before,
+        "the source restarted"
+    );
     other.close().await?;
     Ok(
         "one of two copies was forked and grew to three voters; the source was unaffected"
@@ -79,9 +82,9 @@ async fn run(scene: Scene) -> Result<String> {
 
 /// Creates a three-replica cluster with two copies of the source's volume and one empty volume.
 async fn restore(source: &Flower, copy: &Flower) -> Result<()> {
-    let mut secret = source.scene.get("Secret", "db-auth").await?;
+    let mut secret = source.fixture.get("Secret", "db-auth").await?;
     secret["metadata"] = json!({"name": "db-auth", "labels": secret["metadata"]["labels"]});
-    copy.scene.apply(&secret).await?;
+    copy.fixture.apply(&secret).await?;
     // With an absent image the volumes are provisioned, but nothing writes to them.
     copy.apply(
         json!({"replicas": 3, "image": "flowerdb.dev/absent:0", "imagePullPolicy": "Never"}),
@@ -105,8 +108,13 @@ async fn add(flower: &Flower, seq: u32) -> Result<()> {
         json!({"client": 0, "seq": seq, "note": "row"}),
     );
     wait_for("the row is written", LIMIT, || async {
-        let answer = Caller::of(flower).await?.mutate("add", &key, &row).await?;
-        ensure!(answer.status == 200, "{}: {}", answer.status, answer.body);
+        let response = Caller::of(flower).await?.mutate("add", &key, &row).await?;
+        ensure!(
+            response.status == 200,
+            "{}: {}",
+            response.status,
+            response.body
+        );
         Ok(())
     })
     .await

@@ -13,7 +13,7 @@ use tokio::process::Command;
 
 use super::Test;
 use super::volume_lost::purged;
-use crate::cluster::{Scene, ensure_condition};
+use crate::cluster::{Fixture, ensure_condition};
 use crate::flower::{BOARD, Flower};
 use crate::paths::{root, target};
 use crate::progress::{Ended, wait_for};
@@ -24,20 +24,20 @@ use crate::workload::{Caller, Workload};
 pub const REPLACED: Test = Test {
     name: "derived-replaced",
     in_ci: false,
-    what: "a follower is replaced while derived values propagate; checksums and recomputed cells match",
-    run: |scene| Box::pin(replaced(scene)),
+    description: "a follower is replaced while derived values propagate; checksums and recomputed cells match",
+    run: |fixture| Box::pin(replaced(fixture)),
 };
 
 /// The `derived-built` test.
 pub const BUILT: Test = Test {
     name: "derived-built",
     in_ci: false,
-    what: "the backfill of a changed derived value survives two killed leaders; recomputed cells match",
-    run: |scene| Box::pin(built(scene)),
+    description: "the backfill of a changed derived value survives two killed leaders; recomputed cells match",
+    run: |fixture| Box::pin(built(fixture)),
 };
 
-async fn replaced(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn replaced(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let (work, _) = purged(&flower, BOARD).await?;
     let (leader, _) = flower.leader().await?;
     let mut pods = (0..3).map(|ordinal| flower.pod(ordinal));
@@ -55,7 +55,7 @@ async fn replaced(scene: Scene) -> Result<String> {
     let history = work.finish().await?;
     let agreed = agreed(&flower).await?;
     Ok(format!(
-        "{victim} replaced by one image under {} mutations, none lost; {agreed}",
+        "{victim} replaced by one snapshot under {} mutations, none lost; {agreed}",
         history.acknowledged()
     ))
 }
@@ -67,8 +67,8 @@ const ROWS: u64 = 500;
 /// The cost of computing each entry's value, which makes the backfill slow enough to interrupt.
 const STEPS: u64 = 40_000;
 
-async fn built(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn built(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply_app(BOARD, json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let caller = Caller::of(&flower).await?;
@@ -77,15 +77,20 @@ async fn built(scene: Scene) -> Result<String> {
             let args = json!({"client": client, "from": from, "count": 250});
             let key = format!("fill-{client}-{from}");
             wait_for("rows to build over", Duration::from_secs(60), || async {
-                let answer = caller.mutate("fill", &key, &args).await?;
-                ensure!(answer.status == 200, "{}: {}", answer.status, answer.body);
+                let response = caller.mutate("fill", &key, &args).await?;
+                ensure!(
+                    response.status == 200,
+                    "{}: {}",
+                    response.status,
+                    response.body
+                );
                 Ok(())
             })
             .await?;
         }
     }
     let work = Workload::start(&flower, 3, Duration::from_millis(20)).await?;
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
     flower
         .bundle(
             &BOARD
@@ -125,7 +130,7 @@ async fn built(scene: Scene) -> Result<String> {
 async fn building(flower: &Flower, done: Option<u64>) -> Result<BuildInfo> {
     wait_for("a build under way", Duration::from_secs(120), || async {
         let reports = flower.reports().await?;
-        ensure!(reports.len() == 3, "{} pods answer", reports.len());
+        ensure!(reports.len() == 3, "{} pods respond", reports.len());
         let (_, report) = flower.leader().await?;
         let deployment = report.deployment.context("no deployment")?;
         if done.is_some() && deployment.build.is_none() {
@@ -153,7 +158,7 @@ fn doubled(board: &Value) -> Result<()> {
 pub(super) async fn agreed(flower: &Flower) -> Result<String> {
     let checksum = wait_for("equal states", Duration::from_secs(60), || async {
         let reports = flower.reports().await?;
-        ensure!(reports.len() == 3, "{} pods answer", reports.len());
+        ensure!(reports.len() == 3, "{} pods respond", reports.len());
         let states: BTreeSet<_> = reports
             .values()
             .map(|report| (report.positions.applied, report.state_checksum.clone()))
@@ -170,10 +175,13 @@ pub(super) async fn agreed(flower: &Flower) -> Result<String> {
     check
         .arg(root().join("node/sdk/reference/check.mjs"))
         .arg(&file);
-    let said = output(check, None).await?;
-    let said = said.trim();
-    ensure!(!said.starts_with("0 cells"), "nothing was compared: {said}");
-    Ok(format!("equal states; the reference: {said}"))
+    let printed = output(check, None).await?;
+    let printed = printed.trim();
+    ensure!(
+        !printed.starts_with("0 cells"),
+        "nothing was compared: {printed}"
+    );
+    Ok(format!("equal states; the reference: {printed}"))
 }
 
 async fn export(flower: &Flower, file: &Path) -> Result<()> {
@@ -188,7 +196,7 @@ async fn export(flower: &Flower, file: &Path) -> Result<()> {
 
 async fn leader_address(flower: &Flower) -> Result<String> {
     let (leader, _) = flower.leader().await?;
-    let pod = flower.scene.get("Pod", &leader).await?;
+    let pod = flower.fixture.get("Pod", &leader).await?;
     let address = pod["status"]["podIP"].as_str();
     Ok(address.context("the leader has no address")?.to_owned())
 }

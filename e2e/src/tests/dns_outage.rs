@@ -7,7 +7,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use super::{Test, loaded::Load};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::process::running;
 use crate::progress::wait_for;
@@ -16,8 +16,8 @@ use crate::progress::wait_for;
 pub const TEST: Test = Test {
     name: "dns-outage",
     in_ci: false,
-    what: "the leader is killed while DNS drops lookups: the others elect a leader and serve",
-    run: |scene| Box::pin(run(scene)),
+    description: "the leader is killed while DNS drops lookups: the others elect a leader and serve",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// Resumes the harness's DNS server when dropped.
@@ -29,12 +29,12 @@ impl Drop for Outage {
     }
 }
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = Load::start(&flower, 8).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     let (leader, before) = flower.wait_leader().await?;
-    let dns = running(&scene.cluster.paths, "coredns").context("CoreDNS is not running")?;
+    let dns = running(&fixture.cluster.paths, "coredns").context("CoreDNS is not running")?;
     let outage = Outage(Pid::from_raw(dns.pid));
     kill(outage.0, Signal::SIGSTOP)?;
     flower.kill(&leader).await?;
@@ -44,7 +44,7 @@ async fn run(scene: Scene) -> Result<String> {
         Ok(())
     })
     .await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     drop(outage);
     flower.ready(Duration::from_secs(120)).await?;
     load.finish().await

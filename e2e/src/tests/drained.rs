@@ -7,7 +7,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::workload::Workload;
@@ -16,23 +16,23 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "drained",
     in_ci: false,
-    what: "a node is drained under writes: its pod waits, a second drain is refused, and the same member returns after uncordon",
-    run: |scene| Box::pin(run(scene)),
+    description: "a node is drained under writes: its pod waits, a second drain is refused, and the same member returns after uncordon",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 4, Duration::from_millis(20)).await?;
     let victim = flower.pod(1);
     let member = flower.member(&victim).await?;
-    let node = node_of(&scene, &victim).await?;
-    let other = node_of(&scene, &flower.pod(2)).await?;
+    let node = node_of(&fixture, &victim).await?;
+    let other = node_of(&fixture, &flower.pod(2)).await?;
 
-    let result = drains(&scene, &flower, &work, &victim, &node, &other).await;
+    let result = drains(&fixture, &flower, &work, &victim, &node, &other).await;
     for node in [&node, &other] {
-        scene.cluster.kubectl(&["uncordon", node]).await?;
+        fixture.cluster.kubectl(&["uncordon", node]).await?;
     }
     result?;
     flower.ready(Duration::from_secs(180)).await?;
@@ -46,7 +46,7 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 async fn drains(
-    scene: &Scene,
+    fixture: &Fixture,
     flower: &Flower,
     work: &Workload,
     victim: &str,
@@ -54,12 +54,12 @@ async fn drains(
     other: &str,
 ) -> Result<()> {
     // Only this test's pods: the example and the operator stay where they are.
-    drain(scene, node, "60s").await?;
+    drain(fixture, node, "60s").await?;
     wait_for(
         &format!("{victim} waits for its node"),
         Duration::from_secs(90),
         || async {
-            let pod = scene.get("Pod", victim).await?;
+            let pod = fixture.get("Pod", victim).await?;
             ensure!(
                 pod["status"]["phase"] == "Pending" && pod["spec"]["nodeName"].is_null(),
                 "it is {}",
@@ -69,16 +69,16 @@ async fn drains(
         },
     )
     .await?;
-    work.flows(Duration::from_secs(30)).await?;
-    let Err(error) = drain(scene, other, "10s").await else {
+    work.wait_for_writes(Duration::from_secs(30)).await?;
+    let Err(error) = drain(fixture, other, "10s").await else {
         bail!("a second drain went through")
     };
-    let said = format!("{error:#}");
+    let message = format!("{error:#}");
     ensure!(
-        said.contains("disruption budget"),
-        "the second drain failed otherwise: {said}"
+        message.contains("disruption budget"),
+        "the second drain failed otherwise: {message}"
     );
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
     let (_, report) = flower.leader().await?;
     let members = report
         .configuration
@@ -90,14 +90,14 @@ async fn drains(
     Ok(())
 }
 
-async fn drain(scene: &Scene, node: &str, limit: &str) -> Result<()> {
+async fn drain(fixture: &Fixture, node: &str, limit: &str) -> Result<()> {
     // `kubectl drain` covers all namespaces, so select a label that only our pods have.
     let set = format!(
         "--pod-selector=statefulset.kubernetes.io/pod-name in ({})",
-        pods_of(scene).await?
+        pods_of(fixture).await?
     );
     let limit = format!("--timeout={limit}");
-    scene
+    fixture
         .cluster
         .kubectl(&[
             "drain",
@@ -111,8 +111,8 @@ async fn drain(scene: &Scene, node: &str, limit: &str) -> Result<()> {
         .map(drop)
 }
 
-async fn pods_of(scene: &Scene) -> Result<String> {
-    let names = scene.list("Pod", "").await?;
+async fn pods_of(fixture: &Fixture) -> Result<String> {
+    let names = fixture.list("Pod", "").await?;
     let names: Vec<_> = names
         .iter()
         .filter_map(|pod| pod["metadata"]["name"].as_str().map(str::to_owned))
@@ -121,8 +121,8 @@ async fn pods_of(scene: &Scene) -> Result<String> {
 }
 
 /// The node that a pod is on.
-pub(super) async fn node_of(scene: &Scene, pod: &str) -> Result<String> {
-    let pod = scene.get("Pod", pod).await?;
+pub(super) async fn node_of(fixture: &Fixture, pod: &str) -> Result<String> {
+    let pod = fixture.get("Pod", pod).await?;
     Ok(pod["spec"]["nodeName"]
         .as_str()
         .context("the pod has no node")?

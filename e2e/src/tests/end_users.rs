@@ -8,14 +8,14 @@ use ring::hmac;
 use serde_json::json;
 
 use super::Test;
-use crate::{cluster::Scene, flower::Flower, paths::target, progress::wait_for};
+use crate::{cluster::Fixture, flower::Flower, paths::target, progress::wait_for};
 
 /// The test.
 pub const TEST: Test = Test {
     name: "end-users",
     in_ci: false,
-    what: "every pod accepts end users and anonymous callers, and follows a rotation of the keys",
-    run: |scene| Box::pin(run(scene)),
+    description: "every pod accepts end users and anonymous callers, and follows a rotation of the keys",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(180);
@@ -23,9 +23,9 @@ const APP: &str = r#"import { mutation } from "@flower/sdk";
 export const who = mutation({ allow: "anyone" }, (tx) => tx.caller.id ?? tx.caller.kind);"#;
 const KEYS: [[u8; 32]; 2] = [[1; 32], [2; 32]];
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
-    publish(&scene, &KEYS[0]).await?;
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
+    publish(&fixture, &KEYS[0]).await?;
     let jwt = json!({"issuer": "issuer", "audience": "app", "keysSecretName": "keys"});
     flower
         .apply_app(
@@ -38,7 +38,7 @@ async fn run(scene: Scene) -> Result<String> {
     accepts(&flower, None, "anonymous").await?;
     accepts(&flower, Some(&KEYS[0]), "alice").await?;
 
-    publish(&scene, &KEYS[1]).await?;
+    publish(&fixture, &KEYS[1]).await?;
     wait_for("the new key", LIMIT, || {
         accepts(&flower, Some(&KEYS[1]), "alice")
     })
@@ -52,10 +52,10 @@ async fn run(scene: Scene) -> Result<String> {
     Ok("rotated without a restart".into())
 }
 
-async fn publish(scene: &Scene, key: &[u8]) -> Result<()> {
+async fn publish(fixture: &Fixture, key: &[u8]) -> Result<()> {
     let keys = json!({"kty": "oct", "k": BASE64.encode(key)}).to_string();
     let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "keys"}, "stringData": {"keys": keys}});
-    scene.apply(&secret).await.map(drop)
+    fixture.apply(&secret).await.map(drop)
 }
 
 /// Checks that every pod identifies the caller as `expected`.
@@ -71,7 +71,7 @@ async fn accepts(flower: &Flower, key: Option<&[u8]>, expected: &str) -> Result<
             .chain(token.as_deref())
             .collect();
         let caller = crate::run::run(target().join("debug/flower"), &args).await?;
-        ensure!(caller.contains(expected), "pod {ordinal} saw {caller}");
+        ensure!(caller.contains(expected), "pod {ordinal} reported {caller}");
     }
     Ok(())
 }

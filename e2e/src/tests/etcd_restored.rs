@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::{Scene, ensure_condition};
+use crate::cluster::{Fixture, ensure_condition};
 use crate::flower::Flower;
 use crate::kube::{apiserver, controllers, coredns, etcd, proxy};
 use crate::paths::Paths;
@@ -21,16 +21,16 @@ use crate::workload::{Caller, Workload};
 pub const TEST: Test = Test {
     name: "etcd-restored",
     in_ci: false,
-    what: "restoring etcd to before a scale-up reports StaleSpec, removes no member and loses no write; a newer spec is applied",
-    run: |scene| Box::pin(run(scene)),
+    description: "restoring etcd to before a scale-up reports StaleSpec, removes no member and loses no write; a newer spec is applied",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// Long enough for a faulty operator to act.
 const WATCHED: Duration = Duration::from_secs(60);
 
-async fn run(scene: Scene) -> Result<String> {
-    let paths = &scene.cluster.paths;
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let paths = &fixture.cluster.paths;
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     copied(paths).await?;
@@ -40,7 +40,7 @@ async fn run(scene: Scene) -> Result<String> {
     let grown = grown.configuration.context("no configuration")?.members;
     ensure!(grown.len() == 5, "{} members", grown.len());
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
     let history = work.finish().await?;
 
     restored(paths).await?;
@@ -48,7 +48,7 @@ async fn run(scene: Scene) -> Result<String> {
         ensure_condition(&flower.object().await?, "StaleSpec")
     })
     .await?;
-    let later = Flower::new(&scene, "later");
+    let later = Flower::new(&fixture, "later");
     later.apply(json!({"replicas": 1, "paused": true})).await?;
     later.shows("/plan/hold", "Paused").await?;
     // The kubelets stop the pods that the restored API does not know. The group tolerates that.
@@ -57,7 +57,7 @@ async fn run(scene: Scene) -> Result<String> {
     let now = report.configuration.context("no configuration")?.members;
     ensure!(now == grown, "the members were {grown:?} and are {now:?}");
     ensure_condition(&flower.object().await?, "StaleSpec")?;
-    history.holds(&Caller::of(&flower).await?).await?;
+    history.verify(&Caller::of(&flower).await?).await?;
 
     // Follow the condition's advice: update the current spec until its generation has caught up.
     for round in 0..2 {
@@ -71,7 +71,7 @@ async fn run(scene: Scene) -> Result<String> {
         .configuration
         .map_or(0, |known| known.voters.concat().len());
     ensure!(voters == 5, "{voters} voters");
-    history.holds(&Caller::of(&flower).await?).await?;
+    history.verify(&Caller::of(&flower).await?).await?;
     Ok(format!(
         "StaleSpec, the same {} members after {}; five voters again by a newer spec; all {} mutations of before are there",
         grown.len(),

@@ -13,8 +13,8 @@ use serde_json::json;
 use super::Test;
 use super::loaded::{Load, leader_signalled};
 use super::operator_killed::rolled_out;
-use super::refusals::lives;
-use crate::cluster::{Cluster, Scene};
+use super::refusals::pod_restarts;
+use crate::cluster::{Cluster, Fixture};
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
 use crate::kube::{apiserver, controllers};
@@ -26,73 +26,73 @@ use crate::run::run as command;
 pub const TWO_KILLED: Test = Test {
     name: "two-killed",
     in_ci: false,
-    what: "two of three pods are killed at once, three times; no acknowledged write is lost, and the membership is unchanged",
-    run: |scene| Box::pin(killed(scene, 2)),
+    description: "two of three pods are killed at once, three times; no acknowledged write is lost, and the membership is unchanged",
+    run: |fixture| Box::pin(killed(fixture, 2)),
 };
 
 /// All members are killed at once.
 pub const ALL_KILLED: Test = Test {
     name: "all-killed",
     in_ci: false,
-    what: "all pods are killed at once, three times; no acknowledged write is lost, and the membership is unchanged",
-    run: |scene| Box::pin(killed(scene, 3)),
+    description: "all pods are killed at once, three times; no acknowledged write is lost, and the membership is unchanged",
+    run: |fixture| Box::pin(killed(fixture, 3)),
 };
 
 /// Processes are killed repeatedly, soon after they start.
 pub const RESTART_LOOPS: Test = Test {
     name: "restart-loops",
     in_ci: false,
-    what: "a follower and then the leader crash-loop until the kubelet backs off; calls continue, and the membership is unchanged",
-    run: |scene| Box::pin(restart_loops(scene)),
+    description: "a follower and then the leader crash-loop until the kubelet backs off; calls continue, and the membership is unchanged",
+    run: |fixture| Box::pin(restart_loops(fixture)),
 };
 
 /// A leader is paused, and resumes unaware of the elapsed time.
 pub const LEADER_STOPPED: Test = Test {
     name: "leader-stopped",
     in_ci: false,
-    what: "the leader is paused for longer than its lease; another member leads, with no lost write or stale read",
-    run: |scene| Box::pin(leader_stopped(scene)),
+    description: "the leader is paused for longer than its lease; another member leads, with no lost write or stale read",
+    run: |fixture| Box::pin(leader_stopped(fixture)),
 };
 
 /// Disks that stall.
 pub const SLOW_DISK: Test = Test {
     name: "slow-disk",
     in_ci: false,
-    what: "a follower's volume and then the leader's are frozen for most of every half second; writes continue, and no member is removed",
-    run: |scene| Box::pin(slow_disk(scene)),
+    description: "a follower's volume and then the leader's are frozen for most of every half second; writes continue, and no member is removed",
+    run: |fixture| Box::pin(slow_disk(fixture)),
 };
 
 /// The operator's replicas are killed in turn.
 pub const OPERATORS: Test = Test {
     name: "operators-killed",
     in_ci: false,
-    what: "three operators are killed in turn while a cluster grows and shrinks; it converges on the spec",
-    run: |scene| Box::pin(operators(scene)),
+    description: "three operators are killed in turn while a cluster grows and shrinks; it converges on the spec",
+    run: |fixture| Box::pin(operators(fixture)),
 };
 
 /// Clusters keep serving without the API server.
 pub const API_GONE: Test = Test {
     name: "api-server-gone",
     in_ci: false,
-    what: "the API server is down for ten minutes and a leader is killed; writes and failover continue, and no pod is touched afterwards",
-    run: |scene| Box::pin(api_gone(scene)),
+    description: "the API server is down for ten minutes and a leader is killed; writes and failover continue, and no pod is touched afterwards",
+    run: |fixture| Box::pin(api_gone(fixture)),
 };
 
 /// Kills of a pod that put the kubelet into its restart backoff.
 const LOOPS: usize = 3;
 /// Time under load between two faults.
-const BETWEEN: Duration = Duration::from_secs(5);
+const FAULT_INTERVAL: Duration = Duration::from_secs(5);
 /// Duration of the API server outage.
-const AWAY: Duration = Duration::from_secs(600);
+const API_OUTAGE: Duration = Duration::from_secs(600);
 /// A volume stalls by being repeatedly frozen and thawed.
 const FROZEN: Duration = Duration::from_millis(400);
 const THAWED: Duration = Duration::from_millis(100);
 const STALLS: usize = 60;
 
-async fn started(scene: &Scene, clients: u32) -> Result<(Flower, Load)> {
-    let flower = Flower::new(scene, "db");
+async fn started(fixture: &Fixture, clients: u32) -> Result<(Flower, Load)> {
+    let flower = Flower::new(fixture, "db");
     let load = Load::start(&flower, clients).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     Ok((flower, load))
 }
 
@@ -100,7 +100,7 @@ async fn members(flower: &Flower) -> Result<Vec<String>> {
     let mut members = Vec::new();
     for ordinal in 0..3 {
         let pod = flower.pod(ordinal);
-        let member = wait_for("all pods answer", Duration::from_secs(60), || {
+        let member = wait_for("all pods respond", Duration::from_secs(60), || {
             flower.member(&pod)
         });
         members.push(member.await?.to_string());
@@ -117,19 +117,19 @@ async fn same_members(flower: &Flower, before: &[String]) -> Result<()> {
     Ok(())
 }
 
-async fn killed(scene: Scene, how_many: usize) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn killed(fixture: Fixture, how_many: usize) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = Load::start(&flower, 16).await?;
     let before = members(&flower).await?;
     for round in 0..3 {
         // The status may predate the last kills.
-        wait_for("all answer", Duration::from_secs(120), || async {
-            let answer = flower.reports().await?.len();
-            ensure!(answer == 3, "{answer} pods do");
+        wait_for("all pods respond", Duration::from_secs(120), || async {
+            let responding = flower.reports().await?.len();
+            ensure!(responding == 3, "only {responding} pods respond");
             Ok(())
         })
         .await?;
-        tokio::time::sleep(BETWEEN).await;
+        tokio::time::sleep(FAULT_INTERVAL).await;
         let (leader, _) = flower.wait_leader().await?;
         // The leader is always among them.
         let mut pods: Vec<String> = (0..3).map(|ordinal| flower.pod(ordinal)).collect();
@@ -142,16 +142,16 @@ async fn killed(scene: Scene, how_many: usize) -> Result<String> {
         flower.ready(Duration::from_secs(180)).await?;
         note(&format!("round {round}: {victims:?} killed, and back"));
     }
-    tokio::time::sleep(BETWEEN).await;
+    tokio::time::sleep(FAULT_INTERVAL).await;
     same_members(&flower, &before).await?;
-    let judged = load.finish().await?;
+    let verdict = load.finish().await?;
     Ok(format!(
-        "{how_many} killed at once, three times; the same members; {judged}"
+        "{how_many} killed at once, three times; the same members; {verdict}"
     ))
 }
 
-async fn restart_loops(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn restart_loops(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = Load::start(&flower, 16).await?;
     let before = members(&flower).await?;
     let (leader, _) = flower.wait_leader().await?;
@@ -159,24 +159,24 @@ async fn restart_loops(scene: Scene) -> Result<String> {
     let follower = pods.find(|pod| *pod != leader).context("no follower")?;
     for pod in [&follower, &leader] {
         for _ in 0..LOOPS {
-            held_back(&flower, pod).await?;
+            crash_until_backoff(&flower, pod).await?;
         }
         flower.ready(Duration::from_secs(240)).await?;
         note(&format!("{pod} crashed in a loop, and is back"));
     }
     same_members(&flower, &before).await?;
-    let judged = load.finish().await?;
+    let verdict = load.finish().await?;
     Ok(format!(
-        "{follower}, then {leader}, in a loop of {LOOPS} crashes and more; the same members; {judged}"
+        "{follower}, then {leader}, in a loop of {LOOPS} crashes and more; the same members; {verdict}"
     ))
 }
 
 /// Keeps killing a pod's processes until the kubelet backs off.
-async fn held_back(flower: &Flower, pod: &str) -> Result<()> {
+async fn crash_until_backoff(flower: &Flower, pod: &str) -> Result<()> {
     wait_for("CrashLoopBackOff", Duration::from_secs(180), || async {
         // There may be none between two starts.
         let killed = flower.kill(pod).await.unwrap_or_default();
-        let object = flower.scene.get("Pod", pod).await?;
+        let object = flower.fixture.get("Pod", pod).await?;
         let state = &object["status"]["containerStatuses"][0]["state"];
         ensure!(
             killed.is_empty() && state["waiting"]["reason"] == "CrashLoopBackOff",
@@ -185,28 +185,32 @@ async fn held_back(flower: &Flower, pod: &str) -> Result<()> {
         Ok(())
     })
     .await?;
-    wait_for("it is started again", Duration::from_secs(120), || async {
-        let runs = flower.processes(pod).await?;
-        ensure!(!runs.is_empty(), "{pod} has no process yet");
-        Ok(())
-    })
+    wait_for(
+        "the pod has restarted",
+        Duration::from_secs(120),
+        || async {
+            let runs = flower.processes(pod).await?;
+            ensure!(!runs.is_empty(), "{pod} has no process yet");
+            Ok(())
+        },
+    )
     .await
 }
 
-async fn leader_stopped(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn leader_stopped(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = Load::start(&flower, 16).await?;
     let before = members(&flower).await?;
-    tokio::time::sleep(BETWEEN).await;
+    tokio::time::sleep(FAULT_INTERVAL).await;
     leader_signalled(&flower, Signal::SIGSTOP).await?;
     flower.ready(Duration::from_secs(180)).await?;
-    tokio::time::sleep(BETWEEN).await;
+    tokio::time::sleep(FAULT_INTERVAL).await;
     same_members(&flower, &before).await?;
     load.finish().await
 }
 
-async fn slow_disk(scene: Scene) -> Result<String> {
-    let (flower, load) = started(&scene, 8).await?;
+async fn slow_disk(fixture: Fixture) -> Result<String> {
+    let (flower, load) = started(&fixture, 8).await?;
     let before = members(&flower).await?;
     let (leader, _) = flower.wait_leader().await?;
     let follower = (0..3)
@@ -215,15 +219,18 @@ async fn slow_disk(scene: Scene) -> Result<String> {
         .context("no follower")?;
     for pod in [&follower, &leader] {
         let folder = flower.volume_folder(pod).await?;
-        let begun = load.revision().await?;
+        let first_revision = load.revision().await?;
         for _ in 0..STALLS {
             stall(&folder).await?;
         }
         let now = load.revision().await?;
-        ensure!(now > begun, "no write while the volume of {pod} stalled");
+        ensure!(
+            now > first_revision,
+            "no write while the volume of {pod} stalled"
+        );
         note(&format!(
             "{pod} stalled: {} revisions meanwhile",
-            now - begun
+            now - first_revision
         ));
     }
     flower.ready(Duration::from_secs(120)).await?;
@@ -241,27 +248,27 @@ async fn stall(folder: &Path) -> Result<()> {
     Ok(())
 }
 
-async fn operators(scene: Scene) -> Result<String> {
-    let cluster = &scene.cluster;
+async fn operators(fixture: Fixture) -> Result<String> {
+    let cluster = &fixture.cluster;
     let before = scaled(cluster, "3").await;
     let result = match before {
-        Ok(()) => killed_in_turn(&scene).await,
+        Ok(()) => killed_in_turn(&fixture).await,
         Err(error) => Err(error),
     };
     scaled(cluster, "2").await?;
     result
 }
 
-async fn killed_in_turn(scene: &Scene) -> Result<String> {
-    let (flower, load) = started(scene, 4).await?;
+async fn killed_in_turn(fixture: &Fixture) -> Result<String> {
+    let (flower, load) = started(fixture, 4).await?;
     let mut killed = 0;
     for replicas in [5, 3] {
         flower.change(json!({"replicas": replicas})).await?;
-        for name in operator_pods(&scene.cluster).await? {
+        for name in operator_pods(&fixture.cluster).await? {
             tokio::time::sleep(Duration::from_secs(3)).await;
             let (namespace, now) = (OPERATOR_NAMESPACE, ["--force", "--grace-period=0"]);
             let args = ["-n", namespace, "delete", "pod", &name, now[0], now[1]];
-            scene.cluster.kubectl(&args).await?;
+            fixture.cluster.kubectl(&args).await?;
             killed += 1;
         }
         flower.ready(Duration::from_secs(300)).await?;
@@ -271,9 +278,9 @@ async fn killed_in_turn(scene: &Scene) -> Result<String> {
             .map_or(0, |known| known.voters.concat().len());
         ensure!(voters == replicas, "{voters} voters of {replicas}");
     }
-    let judged = load.finish().await?;
+    let verdict = load.finish().await?;
     Ok(format!(
-        "{killed} operators killed in turn; 3, 5, 3 voters; {judged}"
+        "{killed} operators killed in turn; 3, 5, 3 voters; {verdict}"
     ))
 }
 
@@ -295,22 +302,22 @@ async fn operator_pods(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(ours.filter(|name| name.starts_with(OPERATOR)).collect())
 }
 
-async fn api_gone(scene: Scene) -> Result<String> {
-    let (flower, load) = started(&scene, 4).await?;
-    let paths = &scene.cluster.paths;
-    let before = lives(&flower).await?;
+async fn api_gone(fixture: Fixture) -> Result<String> {
+    let (flower, load) = started(&fixture, 4).await?;
+    let paths = &fixture.cluster.paths;
+    let before = pod_restarts(&flower).await?;
     let (leader, _) = flower.wait_leader().await?;
     // Look these up now, while the API server is available.
     let leads = flower.processes(&leader).await?;
     stop(paths, "kube-apiserver").await?;
     let without = async {
-        let steps = AWAY.as_secs() / 20;
+        let steps = API_OUTAGE.as_secs() / 20;
         for step in 0..steps {
             if step == steps / 2 {
                 kill_all(&leads, &leader).await?;
             }
             tokio::time::sleep(Duration::from_secs(20)).await;
-            load.flows().await?;
+            load.wait_for_writes().await?;
         }
         Ok(())
     };
@@ -321,7 +328,7 @@ async fn api_gone(scene: Scene) -> Result<String> {
     controllers::up(paths).await?;
     without?;
     flower.ready(Duration::from_secs(180)).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     // The kubelet restarted the killed leader on its own.
     let expected = before.into_iter().map(|(pod, uid, restarts)| {
         let more = u64::from(pod == leader);
@@ -331,7 +338,7 @@ async fn api_gone(scene: Scene) -> Result<String> {
     let expected: Vec<_> = expected.collect();
     // The kubelet reports that once it has reconnected.
     wait_for("no pod was touched", Duration::from_secs(120), || async {
-        let after = lives(&flower).await?;
+        let after = pod_restarts(&flower).await?;
         ensure!(
             expected == after,
             "the pods were to be {expected:?} and are {after:?}"
@@ -339,9 +346,9 @@ async fn api_gone(scene: Scene) -> Result<String> {
         Ok(())
     })
     .await?;
-    let judged = load.finish().await?;
+    let verdict = load.finish().await?;
     Ok(format!(
-        "{} without the API server, {leader} killed meanwhile; no pod was touched; {judged}",
-        crate::progress::seconds(AWAY)
+        "{} without the API server, {leader} killed meanwhile; no pod was touched; {verdict}",
+        crate::progress::seconds(API_OUTAGE)
     ))
 }

@@ -7,7 +7,7 @@ use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::{Test, plugin::plugin};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{Flower, LEDGER};
 use crate::paths::root;
 use crate::progress::{step, wait_for};
@@ -18,14 +18,14 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "group-faults",
     in_ci: false,
-    what: "a tenant writes through a rejected deployment, leader spreading, an outage of group 0 and a scale-down",
-    run: |scene| Box::pin(run(scene)),
+    description: "a tenant writes through a rejected deployment, leader spreading, an outage of group 0 and a scale-down",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(180);
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"groups": 2})).await?;
     flower.ready(LIMIT).await?;
     let work = tenant::start(&flower, "acme", 1).await?;
@@ -34,7 +34,7 @@ async fn run(scene: Scene) -> Result<String> {
     step("group 0 down", outage(&flower, &work)).await?;
     flower.change(json!({"replicas": 1})).await?;
     step("scale-down", flower.ready(LIMIT)).await?;
-    work.flows(LIMIT).await?;
+    work.wait_for_writes(LIMIT).await?;
     Ok(format!(
         "{} writes stored exactly once",
         work.finish().await?.acknowledged()
@@ -59,9 +59,9 @@ async fn rejected_deployment(flower: &Flower) -> Result<()> {
 
 /// Puts both leaders on one node, and waits for the operator to separate them.
 async fn spreading(flower: &Flower) -> Result<()> {
-    let scene = &flower.scene;
+    let fixture = &flower.fixture;
     let host = |pod: &Value| pod["spec"]["nodeName"].clone();
-    let second = scene.get("Pod", "db-g1-0").await?;
+    let second = fixture.get("Pod", "db-g1-0").await?;
     let first = flower
         .pods()
         .await?
@@ -70,15 +70,15 @@ async fn spreading(flower: &Flower) -> Result<()> {
         .context("the groups share no node")?;
     let first = first["metadata"]["name"].as_str().context("no name")?;
     for pod in [first, "db-g1-0"] {
-        plugin(scene, &root(), &format!("promote db {pod}")).await?;
+        plugin(fixture, &root(), &format!("promote db {pod}")).await?;
     }
     flower
         .shows("/leaders", &format!("{first},db-g1-0"))
         .await?;
     let release = json!({"metadata": {"annotations": {"flowerdb.dev/keep-leader": null}}});
-    scene.merge("Pod", "db-g1-0", &release).await?;
+    fixture.merge("Pod", "db-g1-0", &release).await?;
     wait_for("the leaders are on different nodes", LIMIT, || async {
-        let hosts: Vec<Value> = scene
+        let hosts: Vec<Value> = fixture
             .list("Pod", "flowerdb.dev/role=leader")
             .await?
             .iter()
@@ -98,7 +98,7 @@ async fn outage(flower: &Flower, work: &Workload) -> Result<()> {
         flower.signal(&flower.pod(ordinal), Signal::SIGSTOP).await?;
     }
     flower.shows("/conditions", "group 0: no leader").await?;
-    work.flows(LIMIT).await?;
+    work.wait_for_writes(LIMIT).await?;
     for ordinal in 0..3 {
         flower.signal(&flower.pod(ordinal), Signal::SIGCONT).await?;
     }

@@ -10,7 +10,7 @@ use super::{
     Test,
     loaded::{Load, ledger},
 };
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::paths::target;
 use crate::progress::step;
@@ -21,19 +21,19 @@ use crate::tenant;
 pub const TEST: Test = Test {
     name: "groups",
     in_ci: true,
-    what: "a second group is added under load without a restart; tenants are served and moved; a small garden passes its audits",
-    run: |scene| Box::pin(run(scene)),
+    description: "a second group is added under load without a restart; tenants are served and moved; a small garden passes its audits",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(300);
 
-async fn run(scene: Scene) -> Result<String> {
+async fn run(fixture: Fixture) -> Result<String> {
     // The garden deploys its own application, so it gets a cluster of its own.
-    let garden = Flower::new(&scene, "garden");
+    let garden = Flower::new(&fixture, "garden");
     garden
         .apply(json!({"groups": 2, "replicas": 1, "app": null}))
         .await?;
-    let flower = Flower::new(&scene, "db");
+    let flower = Flower::new(&fixture, "db");
     let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
     let tenants = step("second group", grow(&flower)).await?;
     let load = load.finish().await?;
@@ -41,7 +41,7 @@ async fn run(scene: Scene) -> Result<String> {
         flower.change(json!({"groups": 1})).await.is_err(),
         "the API server accepted fewer groups"
     );
-    scene.delete("FlowerCluster", &flower.name).await?;
+    fixture.delete("FlowerCluster", &flower.name).await?;
     step("garden", run_garden(&garden)).await?;
     Ok(format!(
         "{tenants}; the garden's audits pass; in partition _: {load}"
@@ -57,7 +57,7 @@ pub async fn grow(flower: &Flower) -> Result<String> {
     let moving = tenant::start(flower, "acme", 0).await?;
     let staying = tenant::start(flower, "acme-eu", 1).await?;
     tenant::relocate(flower, "acme", 1).await?;
-    moving.flows(LIMIT).await?;
+    moving.wait_for_writes(LIMIT).await?;
     // Triggers a reconciliation, because nothing in Kubernetes changes when a partition moves.
     flower
         .change(json!({"commonLabels": {"tenants": "2"}}))

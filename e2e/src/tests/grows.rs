@@ -8,7 +8,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::Test;
-use crate::cluster::{Scene, condition};
+use crate::cluster::{Fixture, condition};
 use crate::flower::Flower;
 use crate::progress::seconds;
 use crate::workload::Caller;
@@ -17,16 +17,16 @@ use crate::workload::Caller;
 pub const TEST: Test = Test {
     name: "grows",
     in_ci: true,
-    what: "a new cluster becomes Ready with three voters on three nodes and one leader, and answers a query through the Service",
-    run: |scene| Box::pin(run(scene)),
+    description: "a new cluster becomes Ready with three voters on three nodes and one leader, and serves a query through the Service",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
-    let begun = Instant::now();
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
+    let start = Instant::now();
     flower.apply(json!({"replicas": 3})).await?;
     let object = flower.ready(Duration::from_secs(180)).await?;
-    let took = begun.elapsed();
+    let took = start.elapsed();
 
     let members = object["status"]["groups"][0]["members"]
         .as_array()
@@ -70,8 +70,8 @@ async fn run(scene: Scene) -> Result<String> {
     ensure!(nodes.len() == 3, "the pods are on {nodes:?}");
 
     let caller = Caller::of(&flower).await?;
-    let answer = caller.query("ping", "fresh", &json!({})).await?;
-    ensure!(answer == "pong", "the query answered {answer}");
+    let response = caller.query("ping", "fresh", &json!({})).await?;
+    ensure!(response == "pong", "the query returned {response}");
     Ok(format!(
         "Ready after {}, the slowest pod's own start took {}; leader {leader}, one voter on each of {nodes:?}",
         seconds(took),

@@ -3,20 +3,20 @@
 use anyhow::{Result, ensure};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE, helm};
 
 /// The `helm-test` test.
 pub const TEST: Test = Test {
     name: "helm-test",
     in_ci: true,
-    what: "`helm test` starts a one-replica cluster, calls it and cleans up",
-    run: |scene| Box::pin(run(scene)),
+    description: "`helm test` starts a one-replica cluster, calls it and cleans up",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let paths = &scene.cluster.paths;
-    let said = helm(
+async fn run(fixture: Fixture) -> Result<String> {
+    let paths = &fixture.cluster.paths;
+    let printed = helm(
         paths,
         &[
             "test",
@@ -28,13 +28,16 @@ async fn run(scene: Scene) -> Result<String> {
         ],
     )
     .await?;
-    ensure!(said.contains("Succeeded"), "helm test said: {said}");
+    ensure!(
+        printed.contains("Succeeded"),
+        "helm test printed: {printed}"
+    );
     // Helm does not wait for the finalizer.
     crate::progress::wait_for(
         "the test cluster is deleted",
         std::time::Duration::from_secs(60),
         || async {
-            let left = scene
+            let left = fixture
                 .cluster
                 .kubectl(&[
                     "-n",

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::workload::{Caller, Workload};
 
@@ -14,26 +14,26 @@ use crate::workload::{Caller, Workload};
 pub const TEST: Test = Test {
     name: "hibernation",
     in_ci: false,
-    what: "spec.hibernated stops the pods of all groups; the same members return with every write",
-    run: |scene| Box::pin(run(scene)),
+    description: "spec.hibernated stops the pods of all groups; the same members return with every write",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(300);
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"groups": 2})).await?;
     flower.ready(LIMIT).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
     let tenant = crate::tenant::start(&flower, "acme", 1).await?;
-    work.flows(LIMIT).await?;
+    work.wait_for_writes(LIMIT).await?;
     let (history, tenant) = (work.finish().await?, tenant.finish().await?);
     let members = flower.wait_leader().await?.1.configuration;
 
     flower.change(json!({"hibernated": true})).await?;
     flower.shows("/plan/hold", "Hibernated").await?;
-    ensure!(scene.list("Pod", "").await?.is_empty(), "pods are left");
-    let claims = scene.list("PersistentVolumeClaim", "").await?.len();
+    ensure!(fixture.list("Pod", "").await?.is_empty(), "pods are left");
+    let claims = fixture.list("PersistentVolumeClaim", "").await?.len();
     ensure!(claims == 6, "{claims} claims are left");
 
     flower.change(json!({"hibernated": false})).await?;
@@ -43,8 +43,8 @@ async fn run(scene: Scene) -> Result<String> {
         "the membership changed"
     );
     let caller = Caller::of(&flower).await?;
-    history.holds(&caller).await?;
-    tenant.holds(&caller.within("acme")).await?;
+    history.verify(&caller).await?;
+    tenant.verify(&caller.within("acme")).await?;
     Ok(format!(
         "{} writes kept",
         history.acknowledged() + tenant.acknowledged()

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::{seconds, wait_for};
 use crate::workload::Workload;
@@ -15,8 +15,8 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "leader-killed",
     in_ci: true,
-    what: "the leader is killed twice under 16 writers; every acknowledged mutation is applied once, and retries are replayed",
-    run: |scene| Box::pin(run(scene)),
+    description: "the leader is killed twice under 16 writers; every acknowledged mutation is applied once, and retries are replayed",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// Minimum numbers of mutations and replays.
@@ -26,13 +26,13 @@ const REPLAYS: usize = 50;
 const KILLS: usize = 2;
 const ATTEMPTS: usize = 10;
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
 
     let work = Workload::start(&flower, 16, Duration::from_millis(1)).await?;
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
     let mut in_flight = Vec::new();
     // A kill can land while every writer pauses. It proves nothing then, so it does not count.
@@ -54,7 +54,7 @@ async fn run(scene: Scene) -> Result<String> {
             },
         )
         .await?;
-        work.flows(Duration::from_secs(60)).await?;
+        work.wait_for_writes(Duration::from_secs(60)).await?;
         flower.ready(Duration::from_secs(120)).await?;
     }
     tokio::time::sleep(Duration::from_secs(5)).await;

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{Flower, LEDGER};
 use crate::paths::target;
 use crate::progress::{note, wait_for};
@@ -23,16 +23,16 @@ use crate::workload::Caller;
 pub const TEST: Test = Test {
     name: "loaded",
     in_ci: false,
-    what: "flower-load makes every kind of call with 64 clients while leaders are killed twice and paused once; the history passes the checker",
-    run: |scene| Box::pin(run(scene)),
+    description: "flower-load makes every kind of call with 64 clients while leaders are killed twice and paused once; the history passes the checker",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// Seconds after which the load stops even if the test is aborted. No test takes longer.
 const SECONDS: &str = "1200";
 /// Minimum acknowledged writes for a meaningful history.
-const ENOUGH: u64 = 100;
+const MIN_WRITES: u64 = 100;
 /// New revisions that show that the clients are still writing.
-const MORE: u64 = 10;
+const NEW_REVISIONS: u64 = 10;
 /// Longer than a leader's lease.
 const STOPPED: Duration = Duration::from_secs(8);
 
@@ -114,19 +114,19 @@ impl Load {
     pub async fn revision(&self) -> Result<u64> {
         let any = json!({"key": "k0"});
         wait_for("a fresh read", Duration::from_secs(60), || async {
-            let answer = self.caller.read("get", "fresh", &any).await?;
-            answer.revision.context("the answer names no revision")
+            let response = self.caller.read("get", "fresh", &any).await?;
+            response.revision.context("the response has no revision")
         })
         .await
     }
 
     /// Waits until the clients have made new writes, and returns the revision.
-    pub async fn flows(&self) -> Result<u64> {
+    pub async fn wait_for_writes(&self) -> Result<u64> {
         let before = self.revision().await?;
         wait_for("writes go on", Duration::from_secs(90), || async {
             let now = self.revision().await?;
             ensure!(
-                now >= before + MORE,
+                now >= before + NEW_REVISIONS,
                 "the revision was {before} and is {now}"
             );
             Ok(now)
@@ -137,31 +137,31 @@ impl Load {
     /// Stops the clients, checks their history and returns a summary.
     pub async fn finish(self) -> Result<String> {
         // A fast test can end before the history is long enough to check.
-        while !self.encrypted && self.revision().await? < 3 * ENOUGH {
-            self.flows().await?;
+        while !self.encrypted && self.revision().await? < 3 * MIN_WRITES {
+            self.wait_for_writes().await?;
         }
-        let pid = self.program.id().context("flower-load has ended early")?;
+        let pid = self.program.id().context("flower-load exited early")?;
         kill(Pid::from_raw(i32::try_from(pid)?), Signal::SIGINT)?;
         let output = self.program.wait_with_output().await?;
-        let said = String::from_utf8_lossy(&output.stderr);
+        let stderr = String::from_utf8_lossy(&output.stderr);
         ensure!(
             output.status.success(),
             "flower-load: {}\n{}",
             output.status,
-            last_lines(&said, 10)
+            last_lines(&stderr, 10)
         );
         let summary: Value =
-            serde_json::from_slice(&output.stdout).context("what flower-load printed")?;
+            serde_json::from_slice(&output.stdout).context("parsing the output of flower-load")?;
         let number = |name: &str| summary[name].as_u64().unwrap_or(0);
         let acknowledged = number("acknowledged");
         ensure!(
-            acknowledged >= ENOUGH,
+            acknowledged >= MIN_WRITES,
             "only {acknowledged} writes were acknowledged"
         );
-        ensure!(number("told") > 0, "no watcher was told anything");
+        ensure!(number("told") > 0, "no watcher received an update");
         Ok(format!(
             "{} calls, {acknowledged} writes acknowledged, {} replays, {} steps of watches; \
-             nothing lost, nothing twice, every read as its class says",
+             nothing lost, nothing twice, every read consistent with its class",
             number("calls"),
             number("replays"),
             number("told"),
@@ -169,8 +169,8 @@ impl Load {
     }
 }
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = Load::start(&flower, 64).await?;
     for signal in [Signal::SIGKILL, Signal::SIGSTOP, Signal::SIGKILL] {
         tokio::time::sleep(Duration::from_secs(8)).await;

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::{note, wait_for};
 use crate::workload::Caller;
@@ -16,8 +16,8 @@ use crate::workload::Caller;
 pub const TEST: Test = Test {
     name: "larger-than-memory",
     in_ci: false,
-    what: "with data of four times the memory limit, a pod serves, restarts, and sends and receives a snapshot within that limit",
-    run: |scene| Box::pin(run(scene)),
+    description: "with data of four times the memory limit, a pod serves, restarts, and sends and receives a snapshot within that limit",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT_MIB: u64 = 288;
@@ -25,8 +25,8 @@ const LIMIT_MIB: u64 = 288;
 const ROW: usize = 64 << 10;
 const WRITERS: usize = 8;
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let memory = json!({"memory": format!("{LIMIT_MIB}Mi")});
     let spec = json!({
         "replicas": 3,
@@ -39,14 +39,14 @@ async fn run(scene: Scene) -> Result<String> {
     fill(&flower, rows).await?;
     note(&format!("{rows} rows of {ROW} bytes are written"));
 
-    read_all_over(&flower, rows).await?;
-    let after_reads = most_resident(&flower).await?;
+    read_scattered(&flower, rows).await?;
+    let after_reads = peak_rss(&flower).await?;
 
     let victim = flower.follower().await?;
     let restarts = flower.restarts(&victim).await?;
     flower.kill(&victim).await?;
     wait_for(
-        "the pod answers again",
+        "the pod responds again",
         Duration::from_secs(240),
         || async {
             let now = flower.restarts(&victim).await?;
@@ -61,7 +61,7 @@ async fn run(scene: Scene) -> Result<String> {
         .replaced(&victim, lost, Duration::from_secs(420))
         .await?;
     flower.ready(Duration::from_secs(120)).await?;
-    let after_image = most_resident(&flower).await?;
+    let after_image = peak_rss(&flower).await?;
     for pod in flower.pods().await? {
         let last = &pod["status"]["containerStatuses"][0]["lastState"]["terminated"]["reason"];
         ensure!(
@@ -71,20 +71,20 @@ async fn run(scene: Scene) -> Result<String> {
         );
     }
     Ok(format!(
-        "{} MiB of rows under a limit of {LIMIT_MIB} MiB; resident set at most {after_reads} MiB after reads, {after_image} MiB after an image",
+        "{} MiB of rows under a limit of {LIMIT_MIB} MiB; resident set at most {after_reads} MiB after reads, {after_image} MiB after a snapshot",
         (rows * ROW) >> 20
     ))
 }
 
 /// Reads rows in an order that is scattered over the file.
-async fn read_all_over(flower: &Flower, rows: usize) -> Result<()> {
+async fn read_scattered(flower: &Flower, rows: usize) -> Result<()> {
     let caller = Caller::of(flower).await?;
     for step in 0..2_000_usize {
         // The stride is coprime to the row count.
         let seq = 1 + step * 7_919 % (rows / WRITERS);
         let client = step % WRITERS;
         let args = json!({"client": client, "after": seq - 1, "limit": 1});
-        let read = caller.query_patiently("page", "local", &args).await?;
+        let read = caller.query_with_retries("page", "local", &args).await?;
         ensure!(
             read[0]["seq"] == seq,
             "row {client}/{seq} reads as {}",
@@ -104,8 +104,13 @@ async fn fill(flower: &Flower, rows: usize) -> Result<()> {
                 let args = json!({"client": client, "seq": seq, "note": noise(ROW)});
                 let key = uuid::Uuid::now_v7().to_string();
                 wait_for("a row is written", Duration::from_secs(120), || async {
-                    let answer = caller.mutate("add", &key, &args).await?;
-                    ensure!(answer.status == 200, "{}: {}", answer.status, answer.body);
+                    let response = caller.mutate("add", &key, &args).await?;
+                    ensure!(
+                        response.status == 200,
+                        "{}: {}",
+                        response.status,
+                        response.body
+                    );
                     Ok(())
                 })
                 .await?;
@@ -129,9 +134,9 @@ fn noise(length: usize) -> String {
 }
 
 /// The largest resident set of the nodes in MiB; all must be below the limit.
-async fn most_resident(flower: &Flower) -> Result<u64> {
+async fn peak_rss(flower: &Flower) -> Result<u64> {
     let reports = flower.reports().await?;
-    ensure!(reports.len() == 3, "only {} answer", reports.len());
+    ensure!(reports.len() == 3, "only {} pods respond", reports.len());
     let most = reports
         .values()
         .filter_map(|report| report.footprint.resident_bytes)

@@ -9,7 +9,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::{Flower, JOBS, LEDGER};
 use crate::net::PROMETHEUS_PORT;
@@ -23,22 +23,22 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "metrics",
     in_ci: true,
-    what: "every documented metric is in Prometheus, every dashboard panel has data, and the names pass promtool",
-    run: |scene| Box::pin(run(scene)),
+    description: "every documented metric is in Prometheus, every dashboard panel has data, and the names pass promtool",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let server = S3::s3s().await?;
     let spec = json!({
         "monitoring": {"podMonitor": true},
         "tls": {"allowPlaintextClients": true},
-        "backup": {"store": server.store(&scene).await?, "drillSchedule": "0 4 * * *"},
+        "backup": {"store": server.store(&fixture).await?, "drillSchedule": "0 4 * * *"},
     });
     flower.apply_app(&format!("{LEDGER}{JOBS}"), spec).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    let promised = promised()?;
+    let documented_metrics = documented_metrics()?;
     let count = wait_for(
         "every promised metric",
         Duration::from_secs(120),
@@ -53,15 +53,18 @@ async fn run(scene: Scene) -> Result<String> {
             let there = |name: &String| {
                 known.contains(name.as_str()) || known.contains(format!("{name}_bucket").as_str())
             };
-            let missing: Vec<_> = promised.iter().filter(|name| !there(name)).collect();
+            let missing: Vec<_> = documented_metrics
+                .iter()
+                .filter(|name| !there(name))
+                .collect();
             ensure!(missing.is_empty(), "Prometheus does not have {missing:?}");
-            Ok(promised.len())
+            Ok(documented_metrics.len())
         },
     )
     .await?;
-    let panels = panels(&scene).await?;
+    let panels = panels(&fixture).await?;
     have_data(&flower, &panels).await?;
-    let names = well_formed(&scene, &flower).await?;
+    let names = well_formed(&fixture, &flower).await?;
     let history = work.finish().await?;
     oom_kill_is_shown(&flower, &panels).await?;
     flower
@@ -71,7 +74,7 @@ async fn run(scene: Scene) -> Result<String> {
         "the PodMonitor is gone",
         Duration::from_secs(30),
         || async {
-            let left = scene.list("PodMonitor", "").await?;
+            let left = fixture.list("PodMonitor", "").await?;
             ensure!(left.is_empty(), "{} are there", left.len());
             Ok(())
         },
@@ -90,7 +93,7 @@ async fn have_data(flower: &Flower, panels: &[(String, String)]) -> Result<()> {
             &format!("the panel {title} shows data"),
             Duration::from_secs(60),
             || async {
-                let expression = filled(expression, &flower.scene.namespace, &flower.name);
+                let expression = filled(expression, &flower.fixture.namespace, &flower.name);
                 let result = query("query", &[("query", &expression)]).await?;
                 ensure!(
                     result["result"]
@@ -111,7 +114,7 @@ async fn oom_kill_is_shown(flower: &Flower, panels: &[(String, String)]) -> Resu
         .iter()
         .find(|(title, _)| title == "OOM kills")
         .context("no OOM panel")?;
-    let expression = filled(expression, &flower.scene.namespace, &flower.name);
+    let expression = filled(expression, &flower.fixture.namespace, &flower.name);
     let leader = flower.shows("/leaders", "").await?;
     let follower = flower.pod(usize::from(leader == flower.pod(0)));
     super::oom::provoke(flower, &follower).await?;
@@ -128,7 +131,7 @@ async fn oom_kill_is_shown(flower: &Flower, panels: &[(String, String)]) -> Resu
 }
 
 /// The metrics that the reference names.
-fn promised() -> Result<BTreeSet<String>> {
+fn documented_metrics() -> Result<BTreeSet<String>> {
     let file = root().join("docs/reference/metrics.md");
     let text =
         std::fs::read_to_string(&file).with_context(|| format!("reading {}", file.display()))?;
@@ -158,9 +161,9 @@ pub async fn query(path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
         text.join("&")
     ))
     .await?;
-    let answer: Value = serde_json::from_str(&body)?;
-    ensure!(answer["status"] == "success", "{body}");
-    Ok(answer["data"].clone())
+    let response: Value = serde_json::from_str(&body)?;
+    ensure!(response["status"] == "success", "{body}");
+    Ok(response["data"].clone())
 }
 
 fn escaped(text: &str) -> String {
@@ -176,9 +179,9 @@ fn escaped(text: &str) -> String {
 }
 
 /// Every query of every panel of the dashboards in the operator's namespace.
-async fn panels(scene: &Scene) -> Result<Vec<(String, String)>> {
+async fn panels(fixture: &Fixture) -> Result<Vec<(String, String)>> {
     let labelled = ListParams::default().labels("grafana_dashboard");
-    let maps = scene
+    let maps = fixture
         .cluster
         .api(OPERATOR_NAMESPACE, "ConfigMap")
         .list(&labelled)
@@ -239,9 +242,9 @@ fn filled(expression: &str, namespace: &str, cluster: &str) -> String {
 }
 
 /// Checks each exporter's output with promtool, and returns the number of exporters.
-async fn well_formed(scene: &Scene, flower: &Flower) -> Result<usize> {
+async fn well_formed(fixture: &Fixture, flower: &Flower) -> Result<usize> {
     let node = flower.pods().await?.first().cloned().context("no pod")?;
-    let operator = scene
+    let operator = fixture
         .cluster
         .api(OPERATOR_NAMESPACE, "Pod")
         .list(&ListParams::default())

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::{Test, conditions::reported, metrics};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 
@@ -14,14 +14,14 @@ use crate::progress::wait_for;
 pub const TEST: Test = Test {
     name: "misconfigured",
     in_ci: false,
-    what: "at 250Mi: an unknown class, a mistyped backup claim, 20Ti corrected to 500Mi, a pod resized too far and autoGrow without expansion",
-    run: |scene| Box::pin(run(scene)),
+    description: "at 250Mi: an unknown class, a mistyped backup claim, 20Ti corrected to 500Mi, a pod resized too far and autoGrow without expansion",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(180);
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let resources = json!({"limits": {"memory": "250Mi"}});
     flower
         .apply(json!({"resources": resources, "storage": {"storageClassName": "typo"}}))
@@ -44,7 +44,7 @@ async fn run(scene: Scene) -> Result<String> {
     reported(&flower, "Progressing", "ReferenceMissing", "claim typo").await?;
     let alert = format!(
         r#"ALERTS{{alertname="FlowerMisconfigured", reason="ClaimMissing", namespace="{}"}}"#,
-        scene.namespace
+        fixture.namespace
     );
     wait_for("the alert is active", LIMIT, || async {
         let found = metrics::query("query", &[("query", &alert)]).await?;
@@ -70,7 +70,7 @@ async fn run(scene: Scene) -> Result<String> {
 
     resized_too_far(&flower).await?;
 
-    let rigid = Flower::new(&scene, "rigid");
+    let rigid = Flower::new(&fixture, "rigid");
     rigid
         .apply(json!({"replicas": 1, "storage": {"autoGrow": {"maxSize": "1Gi"}}}))
         .await?;
@@ -85,13 +85,13 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 async fn resized_too_far(flower: &Flower) -> Result<()> {
-    let scene = &flower.scene;
+    let fixture = &flower.fixture;
     let memory = json!({"memory": "200Mi"});
     let patch = json!({"spec": {"containers": [{"name": "flower", "resources": {"requests": memory, "limits": memory}}]}});
     let pod = flower.pod(1);
     let resize = [
         "-n",
-        &scene.namespace,
+        &fixture.namespace,
         "patch",
         "pod",
         &pod,
@@ -99,18 +99,18 @@ async fn resized_too_far(flower: &Flower) -> Result<()> {
         "-p",
         &patch.to_string(),
     ];
-    scene.cluster.kubectl(&resize).await?;
+    fixture.cluster.kubectl(&resize).await?;
     reported(flower, "MemoryAtRisk", "MemoryLimitTooLow", &pod).await
 }
 
 /// Waits until every claim requests `size`, and the StatefulSet has been recreated for the edit.
 async fn requests(flower: &Flower, size: &str) -> Result<()> {
     wait_for(&format!("the claims request {size}"), LIMIT, || async {
-        for claim in flower.scene.list("PersistentVolumeClaim", "").await? {
+        for claim in flower.fixture.list("PersistentVolumeClaim", "").await? {
             let request = &claim["spec"]["resources"]["requests"]["storage"];
             ensure!(request == size, "one requests {request}");
         }
-        let set = flower.scene.get("StatefulSet", &flower.set()).await?;
+        let set = flower.fixture.get("StatefulSet", &flower.set()).await?;
         let template = &set["spec"]["volumeClaimTemplates"][0]["spec"]["resources"]["requests"];
         ensure!(
             template["storage"] == flower.object().await?["spec"]["storage"]["size"],

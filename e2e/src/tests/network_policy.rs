@@ -7,7 +7,7 @@ use flower_api::ports::{ADMIN, CLIENT, PEER};
 use serde_json::json;
 
 use super::{Test, loaded::Load};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::kube::firewall;
 use crate::progress::wait_for;
@@ -16,17 +16,17 @@ use crate::progress::wait_for;
 pub const TEST: Test = Test {
     name: "network-policy",
     in_ci: false,
-    what: "under kube-router, only the listed pods reach each port, while peers and the operator keep working",
-    run: |scene| Box::pin(run(scene)),
+    description: "under kube-router, only the listed pods reach each port, while peers and the operator keep working",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(300);
 
-async fn run(scene: Scene) -> Result<String> {
-    firewall::up(&scene.cluster.paths).await?;
-    let other = Flower::new(&scene, "other");
+async fn run(fixture: Fixture) -> Result<String> {
+    firewall::up(&fixture.cluster.paths).await?;
+    let other = Flower::new(&fixture, "other");
     other.apply(json!({"replicas": 1})).await?;
-    let flower = Flower::new(&scene, "db");
+    let flower = Flower::new(&fixture, "db");
     let load = Load::with(&flower, 2, json!({"networkPolicy": {}})).await?;
     other.ready(LIMIT).await?;
     let only = |name| json!([{"podSelector": {"matchLabels": {"flowerdb.dev/cluster": name}}}]);
@@ -57,7 +57,7 @@ async fn run(scene: Scene) -> Result<String> {
     let lost = flower.lose_volume(&pod).await?;
     flower.replaced(&pod, lost, LIMIT).await?;
     flower.ready(LIMIT).await?;
-    firewall::down(&scene.cluster.paths).await?;
+    firewall::down(&fixture.cluster.paths).await?;
     load.finish().await
 }
 

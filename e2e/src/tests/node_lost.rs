@@ -10,55 +10,55 @@ use serde_json::{Value, json};
 use super::Test;
 use super::drained::node_of;
 use super::loaded::Load;
-use crate::cluster::{Scene, ensure_condition};
+use crate::cluster::{Fixture, ensure_condition};
 use crate::flower::Flower;
 use crate::kube::failure;
 use crate::net::Node;
 use crate::progress::wait_for;
 
 /// It comes back.
-pub const A_WHILE: Test = Test {
+pub const TEMPORARY: Test = Test {
     name: "node-lost-a-while",
     in_ci: false,
-    what: "a node fails, its pod is evicted and the node returns; writes continue, the cluster is Degraded, and the member keeps its id",
-    run: |scene| Box::pin(run(scene, false)),
+    description: "a node fails, its pod is evicted and the node returns; writes continue, the cluster is Degraded, and the member keeps its id",
+    run: |fixture| Box::pin(run(fixture, false)),
 };
 
 /// Its object is deleted.
-pub const FOR_GOOD: Test = Test {
+pub const PERMANENT: Test = Test {
     name: "node-lost-for-good",
     in_ci: false,
-    what: "a failed node is deleted, and a new member replaces its claim and pod as soon as another node has room",
-    run: |scene| Box::pin(run(scene, true)),
+    description: "a failed node is deleted, and a new member replaces its claim and pod as soon as another node has room",
+    run: |fixture| Box::pin(run(fixture, true)),
 };
 
-async fn run(scene: Scene, for_good: bool) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture, for_good: bool) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let spec = json!({"replicas": 3, "pod": {"tolerations": tolerations()}});
     let load = Load::with(&flower, 8, spec).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     let (leader, _) = flower.wait_leader().await?;
     let mut pods = (0..3).map(|ordinal| flower.pod(ordinal));
     let victim = pods.find(|pod| *pod != leader).unwrap_or(leader);
     let member = flower.member(&victim).await?;
-    let node = failure::named(&node_of(&scene, &victim).await?)?;
+    let node = failure::named(&node_of(&fixture, &victim).await?)?;
 
-    let paths = &scene.cluster.paths;
+    let paths = &fixture.cluster.paths;
     failure::fail(paths, node).await?;
     let result = if for_good {
-        replaced(&scene, &flower, &load, &victim, member, node).await
+        replaced(&fixture, &flower, &load, &victim, member, node).await
     } else {
-        waited_for(&scene, &flower, &load, &victim, member, node).await
+        waited_for(&fixture, &flower, &load, &victim, member, node).await
     };
     failure::back(paths, node).await?;
-    let said = result?;
+    let summary = result?;
     flower.ready(Duration::from_secs(180)).await?;
     if !for_good {
         let back = flower.member(&victim).await?;
         ensure!(back == member, "{victim} was {member} and is {back}");
     }
-    let judged = load.finish().await?;
-    Ok(format!("{victim} on {}: {said}; {judged}", node.name()))
+    let verdict = load.finish().await?;
+    Ok(format!("{victim} on {}: {summary}; {verdict}", node.name()))
 }
 
 /// Tolerations that evict pods from a lost node sooner than the default of five minutes.
@@ -71,18 +71,18 @@ fn tolerations() -> Value {
 }
 
 async fn waited_for(
-    scene: &Scene,
+    fixture: &Fixture,
     flower: &Flower,
     load: &Load,
     victim: &str,
     member: MemberId,
     node: Node,
 ) -> Result<String> {
-    load.flows().await?;
+    load.wait_for_writes().await?;
     degraded(flower).await?;
-    failure::noticed(&scene.cluster.paths, node).await?;
+    failure::wait_until_not_ready(&fixture.cluster.paths, node).await?;
     wait_for("it is evicted", Duration::from_secs(90), || async {
-        let pod = scene.get("Pod", victim).await?;
+        let pod = fixture.get("Pod", victim).await?;
         let leaves = pod["metadata"]["deletionTimestamp"].is_string();
         ensure!(leaves, "{victim} is not");
         Ok(())
@@ -90,7 +90,7 @@ async fn waited_for(
     .await?;
     // Long enough for a faulty operator to react to that, or to the silence.
     tokio::time::sleep(Duration::from_secs(45)).await;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     let (_, report) = flower.leader().await?;
     let voters = report.configuration.map(|known| known.is_voter(member));
     ensure!(voters == Some(true), "{member} was removed");
@@ -106,15 +106,15 @@ async fn degraded(flower: &Flower) -> Result<()> {
 }
 
 async fn replaced(
-    scene: &Scene,
+    fixture: &Fixture,
     flower: &Flower,
     load: &Load,
     victim: &str,
     member: MemberId,
     node: Node,
 ) -> Result<String> {
-    let cluster = &scene.cluster;
-    failure::noticed(&cluster.paths, node).await?;
+    let cluster = &fixture.cluster;
+    failure::wait_until_not_ready(&cluster.paths, node).await?;
     let others: Vec<String> = Node::ALL.into_iter().map(Node::name).collect();
     let others = others.iter().filter(|other| **other != node.name());
     for other in others.clone() {
@@ -122,7 +122,7 @@ async fn replaced(
     }
     cluster.kubectl(&["delete", "node", &node.name()]).await?;
     let waits = wait_for("its pod has no room", Duration::from_secs(120), || async {
-        let pod = scene.get("Pod", victim).await?;
+        let pod = fixture.get("Pod", victim).await?;
         let nowhere = pod["spec"]["nodeName"].is_null() && pod["status"]["phase"] == "Pending";
         ensure!(nowhere, "it is {}", pod["status"]["phase"]);
         Ok(())
@@ -135,10 +135,10 @@ async fn replaced(
     let newcomer = flower
         .replaced(victim, member, Duration::from_secs(300))
         .await?;
-    let on = node_of(scene, victim).await?;
+    let on = node_of(fixture, victim).await?;
     ensure!(on != node.name(), "{victim} is on {on}");
     flower.ready(Duration::from_secs(120)).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     Ok(format!(
         "{member} is gone with it, {} votes on {on}",
         newcomer

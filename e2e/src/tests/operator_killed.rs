@@ -8,7 +8,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::Test;
-use crate::cluster::{Cluster, Scene};
+use crate::cluster::{Cluster, Fixture};
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
 use crate::progress::{note, wait_for};
@@ -18,18 +18,18 @@ use crate::workload::Workload;
 pub const ONE: Test = Test {
     name: "operator-killed",
     in_ci: false,
-    what: "the operator crashes right after a promotion, and its successor finishes the cluster",
-    run: |scene| Box::pin(growing(scene, &["promote"])),
+    description: "the operator crashes right after a promotion, and its successor finishes the cluster",
+    run: |fixture| Box::pin(growing(fixture, &["promote"])),
 };
 
 /// Every failpoint of growth.
 pub const GROWING: Test = Test {
     name: "operator-killed-growing",
     in_ci: false,
-    what: "the operator crashes after each step of cluster creation: status save, bootstrap, add, promote, deploy",
-    run: |scene| {
+    description: "the operator crashes after each step of cluster creation: status save, bootstrap, add, promote, deploy",
+    run: |fixture| {
         Box::pin(growing(
-            scene,
+            fixture,
             &["status-save", "bootstrap", "add", "promote", "deploy"],
         ))
     },
@@ -39,24 +39,24 @@ pub const GROWING: Test = Test {
 pub const CHANGING: Test = Test {
     name: "operator-killed-changing",
     in_ci: false,
-    what: "the operator crashes after each step of a change under writes: restart, transfer, remove, scale, claim",
-    run: |scene| Box::pin(changing(scene)),
+    description: "the operator crashes after each step of a change under writes: restart, transfer, remove, scale, claim",
+    run: |fixture| Box::pin(changing(fixture)),
 };
 
 /// The environment variable that selects a failpoint, and the exit code at one.
 const VARIABLE: &str = "FLOWER_OPERATOR_FAILPOINT";
 const EXIT_CODE: i64 = 86;
 
-async fn growing(scene: Scene, points: &[&str]) -> Result<String> {
+async fn growing(fixture: Fixture, points: &[&str]) -> Result<String> {
     for point in points {
-        let flower = Flower::new(&scene, &format!("db-{point}"));
-        choose(&scene.cluster, Some(point)).await?;
+        let flower = Flower::new(&fixture, &format!("db-{point}"));
+        choose(&fixture.cluster, Some(point)).await?;
         let result = async {
             flower.apply(json!({"replicas": 3})).await?;
-            ended(&scene.cluster, point).await
+            ended(&fixture.cluster, point).await
         };
         let result = result.await;
-        choose(&scene.cluster, None).await?;
+        choose(&fixture.cluster, None).await?;
         result?;
         flower.ready(Duration::from_secs(240)).await?;
         let (_, report) = flower.wait_leader().await?;
@@ -64,14 +64,14 @@ async fn growing(scene: Scene, points: &[&str]) -> Result<String> {
             .configuration
             .map_or(0, |configuration| configuration.members.len());
         ensure!(members == 3, "after {point}: {members} members");
-        scene.delete("FlowerCluster", &flower.name).await?;
+        fixture.delete("FlowerCluster", &flower.name).await?;
         note(&format!("{point}: resumed"));
     }
-    Ok(format!("ended after each of {points:?}, and resumed"))
+    Ok(format!("killed after each of {points:?}, and resumed"))
 }
 
-async fn changing(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn changing(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
@@ -86,14 +86,14 @@ async fn changing(scene: Scene) -> Result<String> {
     }
     let history = work.finish().await?;
     Ok(format!(
-        "ended after each of five effects, and resumed; {} mutations, none lost",
+        "killed after each of five effects, and resumed; {} mutations, none lost",
         history.acknowledged()
     ))
 }
 
 /// Makes a change with a failpoint set, waits for the operator to crash there, and clears it.
 async fn through(flower: &Flower, point: &str, change: Value) -> Result<()> {
-    let cluster = &flower.scene.cluster;
+    let cluster = &flower.fixture.cluster;
     choose(cluster, Some(point)).await?;
     let result = async {
         flower.change(change).await?;

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
 
@@ -14,16 +14,16 @@ use crate::flower::Flower;
 pub const TEST: Test = Test {
     name: "operator-memory",
     in_ci: false,
-    what: "a restarted operator stays within its limit beside 400 ConfigMaps with 200 kB annotations",
-    run: |scene| Box::pin(run(scene)),
+    description: "a restarted operator stays within its limit beside 400 ConfigMaps with 200 kB annotations",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const MAPS: usize = 400;
 
-async fn run(scene: Scene) -> Result<String> {
+async fn run(fixture: Fixture) -> Result<String> {
     // `kubectl apply` stores a copy of the object in an annotation, which metadata lists include.
     let annotations = json!({"example.com/last-applied": "x".repeat(200_000)});
-    let maps = scene.api("ConfigMap");
+    let maps = fixture.api("ConfigMap");
     for n in 0..MAPS {
         let metadata = json!({"name": format!("unrelated-{n}"), "annotations": annotations});
         let map = serde_json::from_value(
@@ -33,16 +33,16 @@ async fn run(scene: Scene) -> Result<String> {
     }
     let deployment = format!("deployment/{OPERATOR}");
     for verb in ["restart", "status"] {
-        scene
+        fixture
             .cluster
             .kubectl(&["-n", OPERATOR_NAMESPACE, "rollout", verb, &deployment])
             .await?;
     }
-    let flower = Flower::new(&scene, "db");
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 1})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let restarts = "jsonpath={.items[*].status.containerStatuses[*].restartCount}";
-    let counts = scene
+    let counts = fixture
         .cluster
         .kubectl(&["-n", OPERATOR_NAMESPACE, "get", "pods", "-o", restarts])
         .await?;

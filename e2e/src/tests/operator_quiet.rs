@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::Test;
 use super::rbac::{account, events};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::Flower;
 use crate::workload::Workload;
@@ -19,8 +19,8 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "operator-quiet",
     in_ci: false,
-    what: "an idle operator writes only its Lease for 60 s; under load it writes the status at most once a minute",
-    run: |scene| Box::pin(run(scene)),
+    description: "an idle operator writes only its Lease for 60 s; under load it writes the status at most once a minute",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// Time for the operator to finish its writes for a new cluster.
@@ -28,8 +28,8 @@ const SETTLED: Duration = Duration::from_secs(150);
 /// Observation time in each state.
 const WATCHED: Duration = Duration::from_secs(60);
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     // The last events are written shortly after Ready. The footprint is written once more, by the
@@ -37,7 +37,7 @@ async fn run(scene: Scene) -> Result<String> {
     tokio::time::sleep(SETTLED).await;
     let from = Timestamp::now();
     tokio::time::sleep(WATCHED).await;
-    let idle = writes(&scene, from).await?;
+    let idle = writes(&fixture, from).await?;
     ensure!(
         idle.is_empty(),
         "writes while nothing was to be done: {idle:?}"
@@ -47,7 +47,7 @@ async fn run(scene: Scene) -> Result<String> {
     tokio::time::sleep(Duration::from_secs(5)).await;
     let from = Timestamp::now();
     tokio::time::sleep(WATCHED).await;
-    let busy = writes(&scene, from).await?;
+    let busy = writes(&fixture, from).await?;
     let history = work.finish().await?;
     let count: usize = busy.values().sum();
     ensure!(
@@ -62,20 +62,20 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 /// The operator's writes on this test's cluster since a time, without those of its Lease.
-async fn writes(scene: &Scene, from: Timestamp) -> Result<BTreeMap<String, usize>> {
+async fn writes(fixture: &Fixture, from: Timestamp) -> Result<BTreeMap<String, usize>> {
     let user = format!(
         "system:serviceaccount:{OPERATOR_NAMESPACE}:{}",
-        account(&scene.cluster).await?
+        account(&fixture.cluster).await?
     );
     let mut found = BTreeMap::new();
-    for event in events(&scene.cluster, &user)? {
+    for event in events(&fixture.cluster, &user)? {
         let at: Timestamp = event["requestReceivedTimestamp"]
             .as_str()
             .unwrap_or_default()
             .parse()?;
         let verb = event["verb"].as_str().unwrap_or_default();
         let object = &event["objectRef"];
-        let here = object["namespace"] == scene.namespace.as_str();
+        let here = object["namespace"] == fixture.namespace.as_str();
         if at >= from && here && !["get", "list", "watch"].contains(&verb) {
             *found
                 .entry(format!(

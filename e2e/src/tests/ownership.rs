@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
 use super::Test;
-use super::refusals::lives;
-use crate::cluster::Scene;
+use super::refusals::pod_restarts;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 
@@ -17,8 +17,8 @@ const LIMIT: Duration = Duration::from_secs(180);
 pub const TEST: Test = Test {
     name: "ownership",
     in_ci: true,
-    what: "common labels, orphan adoption, STORAGE, and deletion right after whenDeleted: Delete",
-    run: |scene| Box::pin(run(scene)),
+    description: "common labels, orphan adoption, STORAGE, and deletion right after whenDeleted: Delete",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// Objects that outlive the FlowerCluster under `Retain`.
@@ -35,23 +35,26 @@ const WORKLOAD: [(&str, &str); 6] = [
     ("PodMonitor", "db"),
 ];
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
 
     flower.apply(json!({"replicas": 1})).await?;
     flower.ready(LIMIT).await?;
-    let before = lives(&flower).await?;
+    let before = pod_restarts(&flower).await?;
     for team in [json!("shop"), Value::Null] {
         labelled(&flower, &team).await?;
     }
 
-    delete(&scene, "--cascade=orphan").await?;
+    delete(&fixture, "--cascade=orphan").await?;
     let mut spec = json!({"replicas": 1, "volumeClaims": {"whenDeleted": "Retain"}});
     flower.apply(spec.clone()).await?;
     flower.ready(LIMIT).await?;
-    ensure!(lives(&flower).await? == before, "the pod was restarted");
+    ensure!(
+        pod_restarts(&flower).await? == before,
+        "the pod was restarted"
+    );
     for (kind, name) in DATA {
-        let metadata = &scene.get(kind, name).await?["metadata"];
+        let metadata = &fixture.get(kind, name).await?["metadata"];
         ensure!(
             metadata["ownerReferences"].is_null() && metadata["deletionTimestamp"].is_null(),
             "{metadata}"
@@ -59,22 +62,22 @@ async fn run(scene: Scene) -> Result<String> {
     }
 
     // The retained claim keeps its size, although the next spec requests less.
-    delete(&scene, "--cascade=background").await?;
-    gone(&scene, &WORKLOAD).await?;
+    delete(&fixture, "--cascade=background").await?;
+    gone(&fixture, &WORKLOAD).await?;
     spec["storage"] = json!({"size": "300Mi"});
     flower.apply(spec).await?;
     flower.ready(LIMIT).await?;
-    let table = scene
+    let table = fixture
         .cluster
-        .kubectl(&["-n", &scene.namespace, "get", "flower"])
+        .kubectl(&["-n", &fixture.namespace, "get", "flower"])
         .await?;
     ensure!(table.contains(" 400Mi "), "{table}");
 
     flower
         .change(json!({"volumeClaims": {"whenDeleted": "Delete"}}))
         .await?;
-    scene.delete("FlowerCluster", "db").await?;
-    gone(&scene, &DATA).await?;
+    fixture.delete("FlowerCluster", "db").await?;
+    gone(&fixture, &DATA).await?;
     Ok("labelled and adopted without a restart; the claim and the Secret were deleted".to_owned())
 }
 
@@ -84,7 +87,7 @@ async fn labelled(flower: &Flower, team: &Value) -> Result<()> {
         .await?;
     flower.ready(LIMIT).await?;
     for (kind, name) in DATA.into_iter().chain(WORKLOAD) {
-        let metadata = &flower.scene.get(kind, name).await?["metadata"];
+        let metadata = &flower.fixture.get(kind, name).await?["metadata"];
         ensure!(
             metadata["labels"]["team"] == *team && metadata["annotations"]["team"] == *team,
             "{kind}: {metadata}"
@@ -93,11 +96,11 @@ async fn labelled(flower: &Flower, team: &Value) -> Result<()> {
     Ok(())
 }
 
-async fn gone(scene: &Scene, objects: &[(&str, &str)]) -> Result<()> {
+async fn gone(fixture: &Fixture, objects: &[(&str, &str)]) -> Result<()> {
     wait_for("the objects are deleted", LIMIT, || async {
         for (kind, name) in objects {
             ensure!(
-                scene.find(kind, name).await?.is_none(),
+                fixture.find(kind, name).await?.is_none(),
                 "{kind} {name} still exists"
             );
         }
@@ -106,12 +109,12 @@ async fn gone(scene: &Scene, objects: &[(&str, &str)]) -> Result<()> {
     .await
 }
 
-async fn delete(scene: &Scene, cascade: &str) -> Result<String> {
-    scene
+async fn delete(fixture: &Fixture, cascade: &str) -> Result<String> {
+    fixture
         .cluster
         .kubectl(&[
             "-n",
-            &scene.namespace,
+            &fixture.namespace,
             "delete",
             "flower",
             "db",

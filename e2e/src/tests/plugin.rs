@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{Flower, LEDGER};
 use crate::paths::target;
 use crate::progress::step;
@@ -24,21 +24,21 @@ use crate::{programs, s3::S3};
 pub const TEST: Test = Test {
     name: "plugin",
     in_ci: false,
-    what: "kubectl flower finds pods, tokens and certificates for each of its commands; its report holds no secret",
-    run: |scene| Box::pin(run(scene)),
+    description: "kubectl flower finds pods, tokens and certificates for each of its commands; its report holds no secret",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(300);
 
-async fn run(scene: Scene) -> Result<String> {
-    let (flower, server) = (Flower::new(&scene, "db"), S3::s3s().await?);
-    let backup = json!({"store": server.store(&scene).await?});
+async fn run(fixture: Fixture) -> Result<String> {
+    let (flower, server) = (Flower::new(&fixture, "db"), S3::s3s().await?);
+    let backup = json!({"store": server.store(&fixture).await?});
     flower
         .apply(json!({"app": null, "tls": {}, "backup": backup}))
         .await?;
     flower.ready(LIMIT).await?;
     let folder = tempfile::tempdir()?;
-    let plugin = |line: &'static str| step(line, plugin(&scene, folder.path(), line));
+    let plugin = |line: &'static str| step(line, plugin(&fixture, folder.path(), line));
     std::fs::write(folder.path().join("app.js"), LEDGER)?;
     plugin("deploy db app.js").await?;
     plugin(r#"call db add {"client":1,"seq":1,"note":"kept"}"#).await?;
@@ -47,7 +47,7 @@ async fn run(scene: Scene) -> Result<String> {
         (0..3).all(|ordinal| status.contains(&flower.pod(ordinal))),
         "{status}"
     );
-    step("console", console(&scene)).await?;
+    step("console", console(&fixture)).await?;
 
     plugin("promote db db-g0-2").await?;
     flower.shows("/leaders", "db-g0-2").await?;
@@ -70,7 +70,7 @@ async fn run(scene: Scene) -> Result<String> {
     let rows = plugin(r#"query db page {"client":1,"after":0}"#).await?;
     ensure!(rows.contains("kept"), "{rows}");
     plugin("backup db --name manual").await?;
-    let status = scene.get("FlowerBackup", "manual").await?["status"].take();
+    let status = fixture.get("FlowerBackup", "manual").await?["status"].take();
     ensure!(status["phase"] == "Completed", "{status}");
 
     plugin("report db --file report.tgz").await?;
@@ -96,11 +96,11 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 /// Checks that the printed address serves the console, and that its token opens the admin API.
-async fn console(scene: &Scene) -> Result<()> {
+async fn console(fixture: &Fixture) -> Result<()> {
     let mut child = tokio::process::Command::new(target().join("debug/kubectl-flower"))
-        .args(["-n", &scene.namespace, "console", "db", "--no-open"])
+        .args(["-n", &fixture.namespace, "console", "db", "--no-open"])
         .env("PATH", programs::path("kubectl")?.with_file_name(""))
-        .env("KUBECONFIG", scene.cluster.paths.kubeconfig("admin"))
+        .env("KUBECONFIG", fixture.cluster.paths.kubeconfig("admin"))
         .stdout(Stdio::piped())
         .kill_on_drop(true)
         .spawn()?;
@@ -131,12 +131,12 @@ async fn console(scene: &Scene) -> Result<()> {
 }
 
 /// Runs `kubectl flower` in `folder`, with arguments separated by spaces.
-pub async fn plugin(scene: &Scene, folder: &Path, line: &str) -> Result<String> {
+pub async fn plugin(fixture: &Fixture, folder: &Path, line: &str) -> Result<String> {
     let kubectl = programs::path("kubectl")?;
     let path = std::env::join_paths([target().join("debug"), kubectl.with_file_name("")])?;
-    let config = scene.cluster.paths.kubeconfig("admin");
+    let config = fixture.cluster.paths.kubeconfig("admin");
     let (path, config) = (path.to_string_lossy(), config.to_string_lossy());
-    let args: Vec<&str> = ["flower", "-n", &scene.namespace]
+    let args: Vec<&str> = ["flower", "-n", &fixture.namespace]
         .into_iter()
         .chain(line.split(' '))
         .collect();

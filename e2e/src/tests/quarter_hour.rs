@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::paths::root;
 use crate::run::run_with_input;
 
@@ -13,14 +13,14 @@ use crate::run::run_with_input;
 pub const TEST: Test = Test {
     name: "quarter-hour",
     in_ci: true,
-    what: "the shell blocks of docs/tour.md run in order in one shell",
-    run: |scene| Box::pin(run(scene)),
+    description: "the shell blocks of docs/tour.md run in order in one shell",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const BEGIN: &str = "<!-- quarter-hour: begin -->";
 const END: &str = "<!-- quarter-hour: end -->";
 
-async fn run(scene: Scene) -> Result<String> {
+async fn run(fixture: Fixture) -> Result<String> {
     let text = std::fs::read_to_string(root().join("docs/tour.md"))?;
     let (_, rest) = text
         .split_once(BEGIN)
@@ -33,15 +33,15 @@ async fn run(scene: Scene) -> Result<String> {
         script.push_str(&format!("echo '--- block {}' >&2\n{block}\n", number + 1));
     }
     // The tour names the default state folder; the test may run with another.
-    let state = scene.cluster.paths.state().display().to_string();
+    let state = fixture.cluster.paths.state().display().to_string();
     let script = script.replace("/var/lib/flower-e2e", &state);
     let shell = run_with_input("bash", &["-s"], &script);
-    let said = tokio::time::timeout(Duration::from_secs(180), shell)
+    let printed = tokio::time::timeout(Duration::from_secs(180), shell)
         .await
         .context("not within 3 minutes")??;
     ensure!(
-        said.contains("Ada") && said.contains("Edsger"),
-        "the customers are not in what was printed:\n{said}"
+        printed.contains("Ada") && printed.contains("Edsger"),
+        "the customers are missing from the output:\n{printed}"
     );
     Ok(format!("{} blocks ran as they stand", blocks.len()))
 }

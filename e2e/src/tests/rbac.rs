@@ -10,7 +10,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::{Test, backup};
-use crate::cluster::{Cluster, Scene};
+use crate::cluster::{Cluster, Fixture};
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
 use crate::progress::wait_for;
@@ -19,20 +19,20 @@ use crate::progress::wait_for;
 pub const TEST: Test = Test {
     name: "rbac",
     in_ci: true,
-    what: "the operator has a single role with no missing or unused permissions, and runs under restricted Pod Security",
-    run: |scene| Box::pin(run(scene)),
+    description: "the operator has a single role with no missing or unused permissions, and runs under restricted Pod Security",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// A verb on a resource of a group.
 type Permission = (String, String, String);
 
-async fn run(scene: Scene) -> Result<String> {
-    let cluster = &scene.cluster;
-    say_twice(&scene).await?;
-    resize(&scene).await?;
+async fn run(fixture: Fixture) -> Result<String> {
+    let cluster = &fixture.cluster;
+    repeat_event(&fixture).await?;
+    resize(&fixture).await?;
     // Uses the permission to write the status of a FlowerBackup. The cluster has no store.
-    backup::request(&Flower::new(&scene, "db"), "manual").await?;
-    backup::reaches(&scene, "manual", &["Failed"]).await?;
+    backup::request(&Flower::new(&fixture, "db"), "manual").await?;
+    backup::reaches(&fixture, "manual", &["Failed"]).await?;
     aggregated(cluster).await?;
     let account = account(cluster).await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");
@@ -40,10 +40,7 @@ async fn run(scene: Scene) -> Result<String> {
     let (used, refused) = audit(cluster, &user)?;
     ensure!(refused.is_empty(), "calls that were refused: {refused:?}");
     let unused: Vec<_> = granted.difference(&used).collect();
-    ensure!(
-        unused.is_empty(),
-        "permissions that nobody used: {unused:?}"
-    );
+    ensure!(unused.is_empty(), "unused permissions: {unused:?}");
     let namespace = cluster.all("Namespace").get(OPERATOR_NAMESPACE).await?;
     let labels = namespace.metadata.labels.unwrap_or_default();
     let level = labels
@@ -60,8 +57,8 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 /// Makes the operator publish the same event twice, which no other test reliably does.
-async fn say_twice(scene: &Scene) -> Result<()> {
-    let flower = Flower::new(scene, "db");
+async fn repeat_event(fixture: &Fixture) -> Result<()> {
+    let flower = Flower::new(fixture, "db");
     flower
         .apply(json!({"replicas": 1, "networkPolicy": {}}))
         .await?;
@@ -72,11 +69,11 @@ async fn say_twice(scene: &Scene) -> Result<()> {
         .await?;
     let (set, pod) = (format!("statefulset/{}", flower.set()), flower.pod(0));
     for _ in 0..2 {
-        let before = scene.get("Pod", &pod).await?["metadata"]["uid"].clone();
-        let restart = ["-n", &scene.namespace, "rollout", "restart", &set];
-        scene.cluster.kubectl(&restart).await?;
+        let before = fixture.get("Pod", &pod).await?["metadata"]["uid"].clone();
+        let restart = ["-n", &fixture.namespace, "rollout", "restart", &set];
+        fixture.cluster.kubectl(&restart).await?;
         wait_for("another pod", Duration::from_secs(60), || async {
-            let now = scene.get("Pod", &pod).await?["metadata"]["uid"].clone();
+            let now = fixture.get("Pod", &pod).await?["metadata"]["uid"].clone();
             ensure!(now != before, "it is the same");
             Ok(())
         })
@@ -87,11 +84,11 @@ async fn say_twice(scene: &Scene) -> Result<()> {
 }
 
 /// Uses the permissions to resize pods, list StorageClasses and recreate the StatefulSet.
-async fn resize(scene: &Scene) -> Result<()> {
-    let flower = Flower::new(scene, "db");
-    let before = scene.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
+async fn resize(fixture: &Fixture) -> Result<()> {
+    let flower = Flower::new(fixture, "db");
+    let before = fixture.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
     // Naming the class that the claim already has changes only the claim template.
-    let claim = scene.get("PersistentVolumeClaim", "data-db-g0-0").await?;
+    let claim = fixture.get("PersistentVolumeClaim", "data-db-g0-0").await?;
     flower
         .change(json!({
             "resources": {"limits": {"memory": "640Mi"}},
@@ -99,7 +96,7 @@ async fn resize(scene: &Scene) -> Result<()> {
         }))
         .await?;
     flower.ready(Duration::from_secs(120)).await?;
-    let after = scene.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
+    let after = fixture.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
     ensure!(after == before, "the pod was restarted");
     Ok(())
 }

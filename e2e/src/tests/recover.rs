@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::Test;
 use super::drained::node_of;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::kube::failure;
 use crate::progress::{note, wait_for};
@@ -20,26 +20,26 @@ use crate::workload::{Caller, History, Workload};
 pub const VOLUMES: Test = Test {
     name: "recover-volumes",
     in_ci: false,
-    what: "two of three volumes are deleted: the operator holds, then the cluster is recovered with all of the survivor's data and grows again",
-    run: |scene| Box::pin(volumes(scene)),
+    description: "two of three volumes are deleted: the operator holds, then the cluster is recovered with all of the survivor's data and grows again",
+    run: |fixture| Box::pin(volumes(fixture)),
 };
 
 /// Two members' nodes fail, and return after the recovery.
 pub const NODES: Test = Test {
     name: "recover-nodes",
     in_ci: false,
-    what: "two of three nodes fail and return after a recovery; the old members stay out, and new ones replace them",
-    run: |scene| Box::pin(nodes(scene)),
+    description: "two of three nodes fail and return after a recovery; the old members stay out, and new ones replace them",
+    run: |fixture| Box::pin(nodes(fixture)),
 };
 
 /// Creates a cluster and writes to it.
-async fn written(scene: &Scene) -> Result<(Flower, History)> {
-    let flower = Flower::new(scene, "db");
+async fn written(fixture: &Fixture) -> Result<(Flower, History)> {
+    let flower = Flower::new(fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
     let history = work.finish().await?;
     // Wait for full replication, so that the survivor has every acknowledged write.
     wait_for("the members are even", Duration::from_secs(30), || async {
@@ -57,9 +57,13 @@ async fn written(scene: &Scene) -> Result<(Flower, History)> {
 
 /// Runs `flower` in a pod, and returns its output whether or not it succeeds.
 async fn flower_in(flower: &Flower, pod: &str, args: &[&str]) -> Result<String> {
-    let namespace = flower.scene.namespace.as_str();
+    let namespace = flower.fixture.namespace.as_str();
     let exec = ["-n", namespace, "exec", pod, "--", "/usr/bin/flower"];
-    flower.scene.cluster.kubectl(&[&exec, args].concat()).await
+    flower
+        .fixture
+        .cluster
+        .kubectl(&[&exec, args].concat())
+        .await
 }
 
 /// Recovers the group from a pod, as the runbook says.
@@ -69,9 +73,9 @@ async fn recover(flower: &Flower, pod: &str) -> Result<MemberId> {
         "a recovery is offered",
         Duration::from_secs(120),
         || async {
-            let told = flower_in(flower, pod, &["recover"]).await?;
+            let printed = flower_in(flower, pod, &["recover"]).await?;
             let flag = "--accept-loss-after ";
-            let (_, index) = told.rsplit_once(flag).with_context(|| told.clone())?;
+            let (_, index) = printed.rsplit_once(flag).with_context(|| printed.clone())?;
             Ok(index.trim().to_owned())
         },
     )
@@ -93,7 +97,7 @@ async fn recover(flower: &Flower, pod: &str) -> Result<MemberId> {
 }
 
 /// Waits until the group is complete again, with the survivor as its only old member.
-async fn whole(flower: &Flower, survivor: MemberId, lost: &[MemberId]) -> Result<()> {
+async fn wait_until_complete(flower: &Flower, survivor: MemberId, lost: &[MemberId]) -> Result<()> {
     flower.ready(Duration::from_secs(420)).await?;
     wait_for("three voters", Duration::from_secs(300), || async {
         let (_, report) = flower.leader().await?;
@@ -113,8 +117,8 @@ async fn whole(flower: &Flower, survivor: MemberId, lost: &[MemberId]) -> Result
     .await
 }
 
-async fn volumes(scene: Scene) -> Result<String> {
-    let (flower, before) = written(&scene).await?;
+async fn volumes(fixture: Fixture) -> Result<String> {
+    let (flower, before) = written(&fixture).await?;
     let mut lost = Vec::new();
     for ordinal in [0, 1] {
         lost.push(flower.member(&flower.pod(ordinal)).await?);
@@ -127,49 +131,49 @@ async fn volumes(scene: Scene) -> Result<String> {
     for ordinal in [0, 1] {
         let pod = flower.pod(ordinal);
         let claim = flower.claim_of(&pod).await?;
-        scene.delete("PersistentVolumeClaim", &claim).await?;
+        fixture.delete("PersistentVolumeClaim", &claim).await?;
         let args = [
             "-n",
-            &scene.namespace,
+            &fixture.namespace,
             "delete",
             "pod",
             &pod,
             "--force",
             "--grace-period=0",
         ];
-        scene.cluster.kubectl(&args).await?;
+        fixture.cluster.kubectl(&args).await?;
     }
     let survivor = flower.pod(2);
     // The operator must not recover the group on its own.
     wait_for("the operator holds", Duration::from_secs(120), || async {
         let object = flower.object().await?;
         let hold = &object["status"]["plan"]["hold"];
-        ensure!(hold == "NoLeader", "it says {hold}");
+        ensure!(hold == "NoLeader", "the hold is {hold}");
         Ok(())
     })
     .await?;
     let stays = recover(&flower, &survivor).await?;
-    whole(&flower, stays, &lost).await?;
-    before.holds(&Caller::of(&flower).await?).await?;
+    wait_until_complete(&flower, stays, &lost).await?;
+    before.verify(&Caller::of(&flower).await?).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
     Ok(format!(
         "{lost:?} lost, {stays} recovered, all {} mutations there, three voters again",
         before.acknowledged()
     ))
 }
 
-async fn nodes(scene: Scene) -> Result<String> {
-    let (flower, before) = written(&scene).await?;
-    let paths = &scene.cluster.paths;
+async fn nodes(fixture: Fixture) -> Result<String> {
+    let (flower, before) = written(&fixture).await?;
+    let paths = &fixture.cluster.paths;
     let (mut lost, mut failed) = (Vec::new(), Vec::new());
     for ordinal in [0, 1] {
         let pod = flower.pod(ordinal);
         lost.push(flower.member(&pod).await?);
-        failed.push(failure::named(&node_of(&scene, &pod).await?)?);
+        failed.push(failure::named(&node_of(&fixture, &pod).await?)?);
     }
     let survivor = flower.pod(2);
-    let on = node_of(&scene, &survivor).await?;
+    let on = node_of(&fixture, &survivor).await?;
     ensure!(
         failed.iter().all(|node| node.name() != on),
         "the pods share {on}"
@@ -183,8 +187,8 @@ async fn nodes(scene: Scene) -> Result<String> {
         failure::back(paths, *node).await?;
     }
     let stays = recovered?;
-    whole(&flower, stays, &lost).await?;
-    before.holds(&Caller::of(&flower).await?).await?;
+    wait_until_complete(&flower, stays, &lost).await?;
+    before.verify(&Caller::of(&flower).await?).await?;
     Ok(format!(
         "{lost:?} came back and take no part; {stays} recovered, all {} mutations there, three voters again",
         before.acknowledged()

@@ -7,7 +7,7 @@ use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{Flower, LEDGER};
 use crate::progress::wait_for;
 use crate::workload::Caller;
@@ -16,20 +16,20 @@ use crate::workload::Caller;
 pub const TEST: Test = Test {
     name: "refusals",
     in_ci: true,
-    what: "too little memory, a bad bundle and a changed storage size are refused or reported without affecting the running cluster",
-    run: |scene| Box::pin(run(scene)),
+    description: "too little memory, a bad bundle and a changed storage size are refused or reported without affecting the running cluster",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let caller = Caller::of(&flower).await?;
-    let before = lives(&flower).await?;
-    let mut saw = Vec::new();
+    let before = pod_restarts(&flower).await?;
+    let mut summaries = Vec::new();
 
     let small = json!({"requests": {"memory": "24Mi"}, "limits": {"memory": "24Mi"}});
-    saw.push(format!(
+    summaries.push(format!(
         "memory: {}",
         refused(&flower, json!({"resources": small}), &["memory", "MiB"]).await?
     ));
@@ -40,7 +40,7 @@ async fn run(scene: Scene) -> Result<String> {
     flower.ready(Duration::from_secs(60)).await?;
 
     flower.bundle("export const add = ;").await?;
-    saw.push(format!(
+    summaries.push(format!(
         "bundle: {}",
         shown(&flower, &["bundle", "app.js"]).await?
     ));
@@ -48,7 +48,7 @@ async fn run(scene: Scene) -> Result<String> {
     flower.bundle(LEDGER).await?;
     flower.ready(Duration::from_secs(60)).await?;
 
-    saw.push(format!(
+    summaries.push(format!(
         "storage: {}",
         refused(
             &flower,
@@ -61,7 +61,7 @@ async fn run(scene: Scene) -> Result<String> {
     flower.change(json!({"storage": {"size": "400Mi"}})).await?;
     flower.ready(Duration::from_secs(60)).await?;
 
-    let unknown = scene
+    let unknown = fixture
         .apply(&json!({
             "apiVersion": "flowerdb.dev/v1alpha1",
             "kind": "FlowerCluster",
@@ -74,10 +74,10 @@ async fn run(scene: Scene) -> Result<String> {
     };
     ensure!(
         format!("{error:#}").contains("replica"),
-        "the refusal of an unknown field says {error:#}"
+        "the refusal of an unknown field is {error:#}"
     );
     untouched(&flower, &caller, &before).await?;
-    Ok(saw.join("; "))
+    Ok(summaries.join("; "))
 }
 
 /// Applies a change that the API server rejects, or that a condition and an event then report.
@@ -85,10 +85,10 @@ async fn run(scene: Scene) -> Result<String> {
 async fn refused(flower: &Flower, change: Value, words: &[&str]) -> Result<String> {
     match flower.change(change).await {
         Err(error) => {
-            let said = format!("{error:#}");
+            let refusal = format!("{error:#}");
             ensure!(
-                words.iter().any(|word| said.contains(word)),
-                "the refusal does not say why: {said}"
+                words.iter().any(|word| refusal.contains(word)),
+                "the refusal gives no reason: {refusal}"
             );
             Ok("refused by the API server".to_owned())
         }
@@ -98,9 +98,9 @@ async fn refused(flower: &Flower, change: Value, words: &[&str]) -> Result<Strin
 
 /// Waits for a condition and a warning event that name the reason.
 async fn shown(flower: &Flower, words: &[&str]) -> Result<String> {
-    let tells = |text: &str| words.iter().any(|word| text.contains(word));
+    let has_words = |text: &str| words.iter().any(|word| text.contains(word));
     wait_for(
-        &format!("a condition and an event that say {words:?}"),
+        &format!("a condition and an event that contain {words:?}"),
         Duration::from_secs(60),
         || async {
             let object = flower.object().await?;
@@ -112,15 +112,15 @@ async fn shown(flower: &Flower, words: &[&str]) -> Result<String> {
                 .iter()
                 .find(|condition| {
                     condition["status"] == "False"
-                        && condition["message"].as_str().is_some_and(tells)
+                        && condition["message"].as_str().is_some_and(has_words)
                 })
-                .with_context(|| format!("the conditions say {conditions:?}"))?;
+                .with_context(|| format!("the conditions are {conditions:?}"))?;
             let of = ListParams::default()
                 .fields(&format!("involvedObject.name={},type=Warning", flower.name));
-            let events = flower.scene.api("Event").list(&of).await?.items;
+            let events = flower.fixture.api("Event").list(&of).await?.items;
             let event = events
                 .iter()
-                .find(|event| event.data["message"].as_str().is_some_and(tells));
+                .find(|event| event.data["message"].as_str().is_some_and(has_words));
             event.with_context(|| format!("none of {} warning events", events.len()))?;
             Ok(format!(
                 "{}={} {}",
@@ -133,7 +133,7 @@ async fn shown(flower: &Flower, words: &[&str]) -> Result<String> {
 }
 
 /// Each pod's uid and restarts.
-pub async fn lives(flower: &Flower) -> Result<Vec<(String, Value, Value)>> {
+pub async fn pod_restarts(flower: &Flower) -> Result<Vec<(String, Value, Value)>> {
     let pods = flower.pods().await?;
     let life = |pod: &Value| {
         let name = pod["metadata"]["name"]
@@ -155,9 +155,9 @@ async fn untouched(
     caller: &Caller,
     before: &[(String, Value, Value)],
 ) -> Result<()> {
-    let now = lives(flower).await?;
+    let now = pod_restarts(flower).await?;
     ensure!(now == before, "the pods were {before:?} and are {now:?}");
-    let answer = caller.query("ping", "fresh", &json!({})).await?;
-    ensure!(answer == "pong", "the query answered {answer}");
+    let response = caller.query("ping", "fresh", &json!({})).await?;
+    ensure!(response == "pong", "the query returned {response}");
     Ok(())
 }

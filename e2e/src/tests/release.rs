@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::{self, CRDS, OPERATOR, OPERATOR_NAMESPACE, helm, install};
 use crate::dist::{MANIFEST, binaries_name, chart_name, image_name};
 use crate::flavor::Flavor;
@@ -22,16 +22,16 @@ use crate::workload::Caller;
 pub const CHARTS: Test = Test {
     name: "release-charts",
     in_ci: false,
-    what: "a release's images and charts serve its orders example, also through its kubectl plugin",
-    run: |scene| Box::pin(charts(scene)),
+    description: "a release's images and charts serve its orders example, also through its kubectl plugin",
+    run: |fixture| Box::pin(charts(fixture)),
 };
 
 /// Installation without Helm.
 pub const PLAIN: Test = Test {
     name: "release-manifest",
     in_ci: false,
-    what: "a release's images and install.yaml serve its orders example, also through its kubectl plugin",
-    run: |scene| Box::pin(manifest(scene)),
+    description: "a release's images and install.yaml serve its orders example, also through its kubectl plugin",
+    run: |fixture| Box::pin(manifest(fixture)),
 };
 
 fn folder(paths: &Paths) -> PathBuf {
@@ -51,17 +51,17 @@ pub async fn stage(paths: &Paths, release: &Path) -> Result<()> {
     deploy::import(paths, &images).await
 }
 
-async fn charts(scene: Scene) -> Result<String> {
-    let paths = &scene.cluster.paths;
+async fn charts(fixture: Fixture) -> Result<String> {
+    let paths = &fixture.cluster.paths;
     uninstall_operator(paths).await?;
     for chart in [CRDS, OPERATOR] {
         install(paths, chart, &folder(paths).join(chart_name(chart)), &[]).await?;
     }
-    serve_example(&scene).await
+    serve_example(&fixture).await
 }
 
-async fn manifest(scene: Scene) -> Result<String> {
-    let cluster = &scene.cluster;
+async fn manifest(fixture: Fixture) -> Result<String> {
+    let cluster = &fixture.cluster;
     uninstall_operator(&cluster.paths).await?;
     let file = folder(&cluster.paths).join(MANIFEST).display().to_string();
     let applied = cluster.kubectl(&["apply", "-f", &file, "-oname"]).await?;
@@ -73,7 +73,7 @@ async fn manifest(scene: Scene) -> Result<String> {
     let rollout =
         format!("-n {OPERATOR_NAMESPACE} rollout status deployment/{OPERATOR} --timeout=3m");
     cluster.kubectl(&Vec::from_iter(rollout.split(' '))).await?;
-    serve_example(&scene).await
+    serve_example(&fixture).await
 }
 
 async fn uninstall_operator(paths: &Paths) -> Result<()> {
@@ -82,14 +82,14 @@ async fn uninstall_operator(paths: &Paths) -> Result<()> {
     helm(paths, &args).await.map(drop)
 }
 
-async fn serve_example(scene: &Scene) -> Result<String> {
-    let unpacked = folder(&scene.cluster.paths).join(binaries_name());
+async fn serve_example(fixture: &Fixture) -> Result<String> {
+    let unpacked = folder(&fixture.cluster.paths).join(binaries_name());
     let example = unpacked.join("examples/orders.yaml").display().to_string();
-    scene
+    fixture
         .cluster
-        .kubectl(&["-n", &scene.namespace, "apply", "-f", &example])
+        .kubectl(&["-n", &fixture.namespace, "apply", "-f", &example])
         .await?;
-    let flower = Flower::new(scene, "orders");
+    let flower = Flower::new(fixture, "orders");
     flower.ready(Duration::from_secs(180)).await?;
     let image = Flavor::Release.image("flower");
     for pod in flower.pods().await? {
@@ -98,7 +98,7 @@ async fn serve_example(scene: &Scene) -> Result<String> {
     }
     let caller = Caller::of(&flower).await?;
     caller
-        .query_patiently("listCustomers", "fresh", &json!({}))
+        .query_with_retries("listCustomers", "fresh", &json!({}))
         .await?;
     let added = caller
         .mutate("addCustomer", "ada", &json!({"name": "Ada"}))
@@ -109,18 +109,18 @@ async fn serve_example(scene: &Scene) -> Result<String> {
         listed[0]["name"] == "Ada",
         "listCustomers returned {listed}"
     );
-    let printed = query_with_plugin(scene, &unpacked).await?;
+    let printed = query_with_plugin(fixture, &unpacked).await?;
     ensure!(printed.contains("Ada"), "the plugin printed {printed}");
     Ok(format!("{image} serves the example"))
 }
 
 /// Runs `kubectl flower` with only kubectl and the release's binaries on the `PATH`.
-async fn query_with_plugin(scene: &Scene, binaries: &Path) -> Result<String> {
+async fn query_with_plugin(fixture: &Fixture, binaries: &Path) -> Result<String> {
     let kubectl = programs::path("kubectl")?;
     let tools = kubectl.with_file_name("");
     let path = format!("{}:{}", binaries.display(), tools.display());
-    let config = scene.cluster.paths.kubeconfig("admin");
+    let config = fixture.cluster.paths.kubeconfig("admin");
     let env = [("PATH", &*path), ("KUBECONFIG", &config.to_string_lossy())];
-    let line = format!("flower -n {} query orders listCustomers", scene.namespace);
+    let line = format!("flower -n {} query orders listCustomers", fixture.namespace);
     run_in(binaries, &env, kubectl, &Vec::from_iter(line.split(' '))).await
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::Test;
-use crate::cluster::{Scene, condition};
+use crate::cluster::{Fixture, condition};
 use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::steady::Steady;
@@ -17,12 +17,12 @@ use crate::steady::Steady;
 pub const TEST: Test = Test {
     name: "restarts",
     in_ci: true,
-    what: "a template change and a rollout restart replace pods one at a time, the leader last, without a failed call",
-    run: |scene| Box::pin(run(scene)),
+    description: "a template change and a rollout restart replace pods one at a time, the leader last, without a failed call",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let steady = Steady::start(&flower).await?;
@@ -32,9 +32,9 @@ async fn run(scene: Scene) -> Result<String> {
         let before = uids(&flower).await?;
         if by_hand {
             let set = format!("statefulset/{}", flower.set());
-            scene
+            fixture
                 .cluster
-                .kubectl(&["-n", &scene.namespace, "rollout", "restart", &set])
+                .kubectl(&["-n", &fixture.namespace, "rollout", "restart", &set])
                 .await?;
         } else {
             flower
@@ -61,7 +61,7 @@ pub(super) async fn watch_restarts(
     before: &BTreeMap<String, Value>,
 ) -> Result<Vec<(Instant, String)>> {
     let mut order: Vec<(Instant, String)> = Vec::new();
-    let begun = Instant::now();
+    let start = Instant::now();
     loop {
         let pods = flower.pods().await?;
         let mut down = before.len() - pods.len().min(before.len());
@@ -85,7 +85,7 @@ pub(super) async fn watch_restarts(
             return Ok(order);
         }
         ensure!(
-            begun.elapsed() < Duration::from_secs(300),
+            start.elapsed() < Duration::from_secs(300),
             "not within 5 minutes; so far {order:?}"
         );
         tokio::time::sleep(Duration::from_millis(200)).await;

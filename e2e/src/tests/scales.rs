@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::{seconds, wait_for};
 use crate::workload::Workload;
@@ -17,19 +17,19 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "scales",
     in_ci: false,
-    what: "scaling 3 → 5 → 3 under writes loses nothing, deletes the removed members' claims and keeps the others",
-    run: |scene| Box::pin(run(scene)),
+    description: "scaling 3 → 5 → 3 under writes loses nothing, deletes the removed members' claims and keeps the others",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
-    let before = claims(&scene).await?;
+    let before = claims(&fixture).await?;
     let work = Workload::start(&flower, 4, Duration::from_millis(10)).await?;
     let mut took = Vec::new();
     for size in [5, 3] {
-        let begun = Instant::now();
+        let start = Instant::now();
         flower.change(json!({"replicas": size})).await?;
         flower.ready(Duration::from_secs(300)).await?;
         wait_for(
@@ -52,14 +52,14 @@ async fn run(scene: Scene) -> Result<String> {
             },
         )
         .await?;
-        took.push(seconds(begun.elapsed()));
-        work.flows(Duration::from_secs(30)).await?;
+        took.push(seconds(start.elapsed()));
+        work.wait_for_writes(Duration::from_secs(30)).await?;
     }
     let after = wait_for(
         "the removed claims are gone",
         Duration::from_secs(60),
         || async {
-            let after = claims(&scene).await?;
+            let after = claims(&fixture).await?;
             ensure!(after.len() == 3, "there are {:?}", after.keys());
             Ok(after)
         },
@@ -80,9 +80,9 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 /// The claims of the namespace, with their uids.
-pub async fn claims(scene: &Scene) -> Result<BTreeMap<String, String>> {
+pub async fn claims(fixture: &Fixture) -> Result<BTreeMap<String, String>> {
     let text = |value: &serde_json::Value| value.as_str().unwrap_or_default().to_owned();
-    let list = scene.list("PersistentVolumeClaim", "").await?;
+    let list = fixture.list("PersistentVolumeClaim", "").await?;
     Ok(list
         .iter()
         .map(|claim| {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::Test;
 use super::operator_killed::rolled_out;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
 use crate::http::{http1, send};
@@ -24,8 +24,8 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "secrets",
     in_ci: false,
-    what: "no token appears in a log, object, event, metric or report after kills, wrong tokens and a rotation",
-    run: |scene| Box::pin(run(scene)),
+    description: "no token appears in a log, object, event, metric or report after kills, wrong tokens and a rotation",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 const SECRET: &str = "db-auth";
@@ -44,31 +44,31 @@ const ENOUGH_BYTES: usize = 200_000;
 /// Collected texts, with their sources.
 type Written = Vec<(String, String)>;
 
-async fn run(scene: Scene) -> Result<String> {
-    operator_logs(&scene, "FLOWER_OPERATOR_LOG=trace").await?;
-    let searched = search(&scene).await;
-    operator_logs(&scene, "FLOWER_OPERATOR_LOG-").await?;
+async fn run(fixture: Fixture) -> Result<String> {
+    operator_logs(&fixture, "FLOWER_OPERATOR_LOG=trace").await?;
+    let searched = search(&fixture).await;
+    operator_logs(&fixture, "FLOWER_OPERATOR_LOG-").await?;
     searched
 }
 
 /// Sets or resets the operator's log level.
-async fn operator_logs(scene: &Scene, level: &str) -> Result<()> {
+async fn operator_logs(fixture: &Fixture, level: &str) -> Result<()> {
     let deployment = format!("deployment/{OPERATOR}");
     let set = ["-n", OPERATOR_NAMESPACE, "set", "env", &deployment, level];
-    scene.cluster.kubectl(&set).await?;
-    rolled_out(&scene.cluster).await
+    fixture.cluster.kubectl(&set).await?;
+    rolled_out(&fixture.cluster).await
 }
 
-async fn search(scene: &Scene) -> Result<String> {
+async fn search(fixture: &Fixture) -> Result<String> {
     let [client, admin, peer, new_admin, new_peer, wrong] = PLANTED;
-    apply(scene, client, admin, peer).await?;
-    let flower = Flower::new(scene, "db");
+    apply(fixture, client, admin, peer).await?;
+    let flower = Flower::new(fixture, "db");
     flower
         .apply(json!({"replicas": 3, "auth": {"secretName": SECRET}}))
         .await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(50)).await?;
-    let mut written = answers(&flower, wrong).await?;
+    let mut written = rejections(&flower, wrong).await?;
     let (leader, led) = flower.wait_leader().await?;
     flower.signal(&leader, Signal::SIGKILL).await?;
     wait_for("another term", Duration::from_secs(60), || async {
@@ -80,7 +80,7 @@ async fn search(scene: &Scene) -> Result<String> {
     // New tokens come before the old ones, as in a rotation.
     let both = |new: &str, old: &str| format!("{new}\n{old}\n");
     apply(
-        scene,
+        fixture,
         client,
         &both(new_admin, admin),
         &both(new_peer, peer),
@@ -92,17 +92,20 @@ async fn search(scene: &Scene) -> Result<String> {
         Duration::from_secs(180),
         || async {
             let (pod, _) = flower.leader().await?;
-            let log = scene
+            let log = fixture
                 .cluster
-                .kubectl(&["-n", &scene.namespace, "logs", &pod])
+                .kubectl(&["-n", &fixture.namespace, "logs", &pod])
                 .await?;
-            ensure!(log.contains("tokens reloaded"), "{pod} has not said so");
+            ensure!(
+                log.contains("tokens reloaded"),
+                "{pod} has not logged the reload"
+            );
             Ok(())
         },
     )
     .await?;
     let history = work.finish().await?;
-    written.extend(everything(scene, &flower).await?);
+    written.extend(all_output(fixture, &flower).await?);
     let bytes: usize = written.iter().map(|(_, text)| text.len()).sum();
     ensure!(
         bytes > ENOUGH_BYTES,
@@ -115,7 +118,7 @@ async fn search(scene: &Scene) -> Result<String> {
             }
         }
     }
-    controls(scene, &written).await?;
+    controls(fixture, &written).await?;
     Ok(format!(
         "{} tokens in none of {} places, {} KiB; {} mutations meanwhile",
         PLANTED.len(),
@@ -125,9 +128,9 @@ async fn search(scene: &Scene) -> Result<String> {
     ))
 }
 
-async fn apply(scene: &Scene, client: &str, admin: &str, peer: &str) -> Result<()> {
+async fn apply(fixture: &Fixture, client: &str, admin: &str, peer: &str) -> Result<()> {
     let encoded = |text: &str| base64::engine::general_purpose::STANDARD.encode(text);
-    scene
+    fixture
         .apply(&json!({
             "apiVersion": "v1",
             "kind": "Secret",
@@ -139,7 +142,7 @@ async fn apply(scene: &Scene, client: &str, admin: &str, peer: &str) -> Result<(
 }
 
 /// The ports' responses to wrong and missing tokens.
-async fn answers(flower: &Flower, wrong: &str) -> Result<Written> {
+async fn rejections(flower: &Flower, wrong: &str) -> Result<Written> {
     let mut all = Written::new();
     let service = flower.service().await?;
     for pod in flower.pods().await? {
@@ -157,7 +160,7 @@ async fn answers(flower: &Flower, wrong: &str) -> Result<Written> {
                     .body(Full::new(Bytes::from_static(b"{}")))?;
                 let (status, body) = send(&http1(), request, Duration::from_secs(5)).await?;
                 ensure!(!status.is_success(), "{path} with a wrong token: {status}");
-                all.push((format!("the answer of {path}"), body));
+                all.push((format!("the response of {path}"), body));
             }
         }
     }
@@ -165,7 +168,7 @@ async fn answers(flower: &Flower, wrong: &str) -> Result<Written> {
 }
 
 /// All readable output of the test's cluster and the operator, except Secrets.
-async fn everything(scene: &Scene, flower: &Flower) -> Result<Written> {
+async fn all_output(fixture: &Fixture, flower: &Flower) -> Result<Written> {
     let mut all = Written::new();
     let kinds = [
         "api-resources",
@@ -174,25 +177,25 @@ async fn everything(scene: &Scene, flower: &Flower) -> Result<Written> {
         "-o",
         "name",
     ];
-    let kinds = scene.cluster.kubectl(&kinds).await?;
+    let kinds = fixture.cluster.kubectl(&kinds).await?;
     let kinds: Vec<&str> = kinds.lines().filter(|kind| *kind != "secrets").collect();
     ensure!(kinds.contains(&"pods"), "the kinds are {kinds:?}");
     let kinds = kinds.join(",");
-    for namespace in [scene.namespace.as_str(), OPERATOR_NAMESPACE] {
+    for namespace in [fixture.namespace.as_str(), OPERATOR_NAMESPACE] {
         for what in [&["get", &kinds, "-o", "yaml"][..], &["describe", "pods"]] {
             let args = [&["-n", namespace], what].concat();
-            all.push((args.join(" "), scene.cluster.kubectl(&args).await?));
+            all.push((args.join(" "), fixture.cluster.kubectl(&args).await?));
         }
-        let pods = scene.cluster.api(namespace, "Pod");
+        let pods = fixture.cluster.api(namespace, "Pod");
         for pod in pods.list(&Default::default()).await?.items {
             let name = pod.metadata.name.clone().unwrap_or_default();
             let logs = ["-n", namespace, "logs", &name, "--all-containers"];
             all.push((
                 format!("the log of {name}"),
-                scene.cluster.kubectl(&logs).await?,
+                fixture.cluster.kubectl(&logs).await?,
             ));
             let before = [&logs[..], &["--previous"]].concat();
-            if let Ok(text) = scene.cluster.kubectl(&before).await {
+            if let Ok(text) = fixture.cluster.kubectl(&before).await {
                 all.push((format!("the log of {name} before"), text));
             }
             let pod = serde_json::to_value(pod)?;
@@ -208,7 +211,7 @@ async fn everything(scene: &Scene, flower: &Flower) -> Result<Written> {
         ));
     }
     for program in crate::status::programs() {
-        if let Ok(text) = std::fs::read(scene.cluster.paths.log(&program)) {
+        if let Ok(text) = std::fs::read(fixture.cluster.paths.log(&program)) {
             all.push((
                 format!("the log of {program}"),
                 String::from_utf8_lossy(&text).into_owned(),
@@ -250,17 +253,17 @@ fn found(text: &str, secret: &str) -> Option<String> {
 
 /// Positive controls: the search finds tokens where they are, and the collected texts have the
 /// expected contents.
-async fn controls(scene: &Scene, written: &Written) -> Result<()> {
+async fn controls(fixture: &Fixture, written: &Written) -> Result<()> {
     let secret = [
         "-n",
-        &scene.namespace,
+        &fixture.namespace,
         "get",
         "secret",
         SECRET,
         "-o",
         "yaml",
     ];
-    let secret = scene.cluster.kubectl(&secret).await?;
+    let secret = fixture.cluster.kubectl(&secret).await?;
     // The first token of each key, which is aligned with the start of its base64 value.
     for token in [PLANTED[0], PLANTED[3], PLANTED[4]] {
         ensure!(

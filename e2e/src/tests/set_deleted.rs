@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::Test;
 use super::scales::claims;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 use crate::workload::Workload;
@@ -17,19 +17,19 @@ use crate::workload::Workload;
 pub const TEST: Test = Test {
     name: "set-deleted",
     in_ci: false,
-    what: "the StatefulSet is manually scaled to 1 and then deleted; it is repaired without data loss",
-    run: |scene| Box::pin(run(scene)),
+    description: "the StatefulSet is manually scaled to 1 and then deleted; it is repaired without data loss",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply(json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
-    let before = claims(&scene).await?;
+    let before = claims(&fixture).await?;
     let work = Workload::start(&flower, 4, Duration::from_millis(20)).await?;
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
 
-    scene
+    fixture
         .merge(
             "StatefulSet",
             &flower.set(),
@@ -37,24 +37,24 @@ async fn run(scene: Scene) -> Result<String> {
         )
         .await?;
     healed(&flower).await?;
-    work.flows(Duration::from_secs(60)).await?;
+    work.wait_for_writes(Duration::from_secs(60)).await?;
 
-    let uid = scene.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
-    scene.delete("StatefulSet", &flower.set()).await?;
+    let uid = fixture.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
+    fixture.delete("StatefulSet", &flower.set()).await?;
     wait_for(
         "there is another StatefulSet",
         Duration::from_secs(120),
         || async {
-            let now = scene.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
+            let now = fixture.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
             ensure!(now != uid, "it is still the old one");
             Ok(())
         },
     )
     .await?;
     healed(&flower).await?;
-    work.flows(Duration::from_secs(60)).await?;
+    work.wait_for_writes(Duration::from_secs(60)).await?;
     let history = work.finish().await?;
-    let after = claims(&scene).await?;
+    let after = claims(&fixture).await?;
     ensure!(
         before == after,
         "the claims were {before:?} and are {after:?}"
@@ -71,10 +71,10 @@ async fn healed(flower: &Flower) -> Result<()> {
         "three pods are ready again",
         Duration::from_secs(180),
         || async {
-            let set = flower.scene.get("StatefulSet", &flower.set()).await?;
+            let set = flower.fixture.get("StatefulSet", &flower.set()).await?;
             ensure!(
                 set["spec"]["replicas"] == 3,
-                "the StatefulSet asks for {}",
+                "the StatefulSet requests {}",
                 set["spec"]["replicas"]
             );
             ensure!(

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::Test;
 use super::conditions::reported;
 use super::loaded::Load;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::host::free_bytes;
 use crate::progress::{note, wait_for};
@@ -22,21 +22,21 @@ use crate::workload::Caller;
 pub const TEST: Test = Test {
     name: "storage-full",
     in_ci: true,
-    what: "the leader's volume fills up, then a majority's: mutations are refused and reads continue until space is freed; a follower recovers from a completely full volume",
-    run: |scene| Box::pin(run(scene)),
+    description: "the leader's volume fills up, then a majority's: mutations are refused and reads continue until space is freed; a follower recovers from a completely full volume",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// Free space left on a filled volume: less than the 64 MiB reserve, but more than half of it.
-const LEFT: u64 = 48 << 20;
+const FREE_BYTES: u64 = 48 << 20;
 /// Longer than a client retries one call.
 const HELD: Duration = Duration::from_secs(20);
 /// The largest and smallest chunk sizes for filling a volume.
-const PIECES: (usize, usize) = (1 << 20, 4 << 10);
+const CHUNK_SIZES: (usize, usize) = (1 << 20, 4 << 10);
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = Load::start(&flower, 8).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     let caller = Caller::of(&flower).await?;
     let (leader, _) = flower.wait_leader().await?;
     let (ours, others): (Vec<_>, Vec<_>) = (0..3)
@@ -52,13 +52,13 @@ async fn run(scene: Scene) -> Result<String> {
             std::fs::remove_file(file)?;
         }
         filled?;
-        load.flows().await?;
+        load.wait_for_writes().await?;
         note(&format!("{who}: refused, mended"));
     }
-    let came_back = to_the_last_byte(&flower, &load).await?;
-    let judged = load.finish().await?;
+    let came_back = fill_and_kill(&flower, &load).await?;
+    let verdict = load.finish().await?;
     Ok(format!(
-        "storage-full by the leader and by a majority; reads went on; mended by room; {came_back}; {judged}"
+        "storage-full by the leader and by a majority; reads went on; recovered once space was freed; {came_back}; {verdict}"
     ))
 }
 
@@ -66,9 +66,9 @@ async fn run(scene: Scene) -> Result<String> {
 pub(super) async fn fill(flower: &Flower, pod: &str) -> Result<PathBuf> {
     let folder = flower.volume_folder(pod).await?;
     let free = free_bytes(&folder)?;
-    ensure!(free > LEFT, "{pod} has only {free} bytes free");
+    ensure!(free > FREE_BYTES, "{pod} has only {free} bytes free");
     let file = folder.join("ballast");
-    let length = (free - LEFT).to_string();
+    let length = (free - FREE_BYTES).to_string();
     crate::run::run(
         "fallocate",
         &["--length", &length, &file.display().to_string()],
@@ -83,11 +83,11 @@ async fn full(flower: &Flower, caller: &Caller, load: &Load) -> Result<()> {
     let args = json!({"from": "nobody", "to": "nobody", "amount": 1, "serial": 0});
     let refused = || async {
         let key = uuid::Uuid::now_v7().to_string();
-        let answer = caller.mutate("transfer", &key, &args).await?;
-        let (status, code) = (answer.status, &answer.body["code"]);
+        let response = caller.mutate("transfer", &key, &args).await?;
+        let (status, code) = (response.status, &response.body["code"]);
         ensure!(
             status == 503 && code == "storage-full",
-            "a mutation answered {status} {code}"
+            "a mutation returned {status} {code}"
         );
         Ok(())
     };
@@ -102,19 +102,19 @@ async fn full(flower: &Flower, caller: &Caller, load: &Load) -> Result<()> {
 
 /// Fills a follower's volume completely and kills it. The others continue, and it returns with its
 /// data once there is space.
-async fn to_the_last_byte(flower: &Flower, load: &Load) -> Result<String> {
+async fn fill_and_kill(flower: &Flower, load: &Load) -> Result<String> {
     let pod = flower.follower().await?;
-    let member = wait_for("it answers", Duration::from_secs(60), || {
+    let member = wait_for("the pod responds", Duration::from_secs(60), || {
         flower.member(&pod)
     });
     let member = member.await?;
     let ballast = fill(flower, &pod).await?;
     let meanwhile = async {
-        take_all(&ballast)?;
+        fill_volume(&ballast)?;
         note(&format!("{pod}: {} bytes free", free_bytes(&ballast)?));
-        load.flows().await?;
+        load.wait_for_writes().await?;
         started_again(flower, &pod).await?;
-        load.flows().await
+        load.wait_for_writes().await
     };
     let meanwhile = meanwhile.await;
     std::fs::remove_file(&ballast)?;
@@ -122,7 +122,7 @@ async fn to_the_last_byte(flower: &Flower, load: &Load) -> Result<String> {
     let ends = flower.restarts(&pod).await?;
     wait_for("it is back", Duration::from_secs(360), || async {
         let report = flower.reports().await?.remove(&pod);
-        let report = report.with_context(|| format!("{pod} does not answer"))?;
+        let report = report.with_context(|| format!("{pod} does not respond"))?;
         let (now, revision) = (report.identity.member, report.positions.revision.0);
         ensure!(now == Some(member), "{pod} was {member} and is {now:?}");
         ensure!(
@@ -134,16 +134,16 @@ async fn to_the_last_byte(flower: &Flower, load: &Load) -> Result<String> {
     .await?;
     flower.ready(Duration::from_secs(120)).await?;
     Ok(format!(
-        "{pod} without a byte left, started {ends} times meanwhile, is back as {member}"
+        "{pod} with a full volume, started {ends} times meanwhile, is back as {member}"
     ))
 }
 
 /// Writes to a file until its volume has no room for one more block.
-fn take_all(file: &Path) -> Result<()> {
+fn fill_volume(file: &Path) -> Result<()> {
     let mut file = std::fs::File::options().append(true).open(file)?;
-    let zeros = vec![0; PIECES.0];
+    let zeros = vec![0; CHUNK_SIZES.0];
     let mut size = zeros.len();
-    while size >= PIECES.1 {
+    while size >= CHUNK_SIZES.1 {
         match file.write(&zeros[..size]) {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::StorageFull => size /= 2,
@@ -158,10 +158,14 @@ async fn started_again(flower: &Flower, pod: &str) -> Result<()> {
     let before = flower.restarts(pod).await?;
     // It may already have exited and be waiting for its restart.
     flower.kill(pod).await.ok();
-    wait_for("it is started again", Duration::from_secs(180), || async {
-        let now = flower.restarts(pod).await?;
-        ensure!(now > before, "{pod} was started {now} times");
-        Ok(())
-    })
+    wait_for(
+        "the pod has restarted",
+        Duration::from_secs(180),
+        || async {
+            let now = flower.restarts(pod).await?;
+            ensure!(now > before, "{pod} was started {now} times");
+            Ok(())
+        },
+    )
     .await
 }

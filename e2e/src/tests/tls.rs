@@ -16,7 +16,7 @@ use super::{
     Test,
     loaded::{self, Load, ledger},
 };
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::paths::{root, target};
 use crate::progress::step;
@@ -28,22 +28,22 @@ use crate::workload::Caller;
 pub const SWITCH: Test = Test {
     name: "tls-switch",
     in_ci: false,
-    what: "TLS is switched on, its CA is replaced, and it is switched off, without a failed call",
-    run: |scene| Box::pin(switch(scene)),
+    description: "TLS is switched on, its CA is replaced, and it is switched off, without a failed call",
+    run: |fixture| Box::pin(switch(fixture)),
 };
 
 /// A cluster that requires TLS from the start.
 pub const ROTATION: Test = Test {
     name: "tls-rotation",
     in_ci: false,
-    what: "TLS clients survive a renewal, a new CA, a second group and a provided Secret; bad certificates and plaintext are refused",
-    run: |scene| Box::pin(rotation(scene)),
+    description: "TLS clients survive a renewal, a new CA, a second group and a provided Secret; bad certificates and plaintext are refused",
+    run: |fixture| Box::pin(rotation(fixture)),
 };
 
 const LIMIT: Duration = Duration::from_secs(300);
 
-async fn switch(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn switch(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
     let steady = Steady::start(&flower).await?;
     let tls = json!({"allowPlaintextClients": true, "caOverlap": "0s"});
@@ -72,8 +72,8 @@ async fn switch(scene: Scene) -> Result<String> {
     ))
 }
 
-async fn rotation(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn rotation(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower
         .apply_app(&loaded::app(ledger()).await?, json!({"tls": {}}))
         .await?;
@@ -85,7 +85,7 @@ async fn rotation(scene: Scene) -> Result<String> {
         "*.db-g0-peers.NS.svc",
         "*.db-g1-peers.NS.svc",
     ]
-    .map(|name| name.replace("NS", &scene.namespace));
+    .map(|name| name.replace("NS", &fixture.namespace));
     let provided = issue(&names, 0)?;
     let folder = tempfile::tempdir()?;
     let (trusted, old) = (folder.path().join("ca.crt"), folder.path().join("old.crt"));
@@ -128,13 +128,13 @@ async fn rotation(scene: Scene) -> Result<String> {
     );
     ensure!(flower.incarnations().await? == pods, "a pod was restarted");
     // Existing connections outlive their certificates; a restarted pod needs new ones.
-    scene.delete("Pod", &flower.pod(1)).await?;
+    fixture.delete("Pod", &flower.pod(1)).await?;
     change(&flower, json!({"commonLabels": {"restarted": "true"}})).await?;
-    scene
+    fixture
         .cluster
         .kubectl(&[
             "-n",
-            &scene.namespace,
+            &fixture.namespace,
             "exec",
             &flower.pod(1),
             "--",
@@ -172,7 +172,7 @@ async fn change(flower: &Flower, spec: Value) -> Result<Value> {
 async fn rotate(flower: &Flower) -> Result<String> {
     let request = json!({"metadata": {"annotations": {"flowerdb.dev/rotate-ca": "1"}}});
     flower
-        .scene
+        .fixture
         .merge("FlowerCluster", &flower.name, &request)
         .await?;
     // An annotation alone gives no new generation to wait for.
@@ -203,7 +203,7 @@ async fn provide(flower: &Flower, name: &str, identity: &Identity) -> Result<()>
         "apiVersion": "v1", "kind": "Secret", "type": "kubernetes.io/tls", "metadata": {"name": name},
         "stringData": {"tls.crt": leaf.certificate, "tls.key": leaf.key, "ca.crt": ca_bundle},
     });
-    flower.scene.apply(&secret).await?;
+    flower.fixture.apply(&secret).await?;
     flower.change(json!({"tls": {"secretName": name}})).await
 }
 

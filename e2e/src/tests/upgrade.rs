@@ -11,7 +11,7 @@ use super::{
     Test, groups,
     loaded::{self, Load},
 };
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::deploy::{CRDS, OPERATOR, OPERATOR_NAMESPACE, install};
 use crate::flavor::Flavor::{self, Previous, Release};
 use crate::flower::{Flower, JOBS};
@@ -22,53 +22,53 @@ use crate::workload::Caller;
 pub const FROM_AE76E98: Test = Test {
     name: "upgrade-ae76e98",
     in_ci: false,
-    what: "CRD, operator and image go from ae76e98 to this version and back under load, with a snapshot each way, then up again to a first timer, a lock-out, a second group and tenants",
-    run: |scene| Box::pin(run(scene, WITHOUT_TIMERS)),
+    description: "CRD, operator and image go from ae76e98 to this version and back under load, with a snapshot each way, then up again to a first timer, a lock-out, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, WITHOUT_TIMERS)),
 };
 
 /// From the second release, which supports every feature level.
 pub const FROM_26CF4D7: Test = Test {
     name: "upgrade-26cf4d7",
     in_ci: false,
-    what: "CRD, operator and image go from 26cf4d7 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
-    run: |scene| Box::pin(run(scene, Previous("26cf4d7"))),
+    description: "CRD, operator and image go from 26cf4d7 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, Previous("26cf4d7"))),
 };
 
 const WITHOUT_TIMERS: Flavor = Previous("ae76e98");
 const LIMIT: Duration = Duration::from_secs(300);
 
-async fn run(scene: Scene, previous: Flavor) -> Result<String> {
-    install_operator(&scene, previous).await?;
-    install_crd(&scene, previous).await?;
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture, previous: Flavor) -> Result<String> {
+    install_operator(&fixture, previous).await?;
+    install_crd(&fixture, previous).await?;
+    let flower = Flower::new(&fixture, "db");
     let spec = json!({"replicas": 3, "snapshot": {"afterLogBytes": "1Mi"}});
     let load = Load::with(&flower, 8, spec).await?;
 
-    install_crd(&scene, Release).await?;
+    install_crd(&fixture, Release).await?;
     step("operator upgrade", switch_operator(&flower, Release)).await?;
     step("image upgrade", roll(&flower, Release)).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     step("snapshot from old to new", snapshot_from(&flower, previous)).await?;
     step("image rollback", roll(&flower, previous)).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     step("operator rollback", switch_operator(&flower, previous)).await?;
-    install_crd(&scene, previous).await?;
+    install_crd(&fixture, previous).await?;
     step("snapshot from new to old", snapshot_from(&flower, Release)).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
 
-    install_crd(&scene, Release).await?;
-    install_operator(&scene, Release).await?;
+    install_crd(&fixture, Release).await?;
+    install_operator(&fixture, Release).await?;
     step("second image upgrade", roll(&flower, Release)).await?;
     step("first timer", first_timer(&flower)).await?;
     if previous == WITHOUT_TIMERS {
         step("lock-out", is_locked_out(&flower, previous)).await?;
     } else {
         step("image rollback with timers", roll(&flower, previous)).await?;
-        load.flows().await?;
+        load.wait_for_writes().await?;
         step("third image upgrade", roll(&flower, Release)).await?;
     }
     let tenants = step("second group and tenants", groups::grow(&flower)).await?;
-    load.flows().await?;
+    load.wait_for_writes().await?;
     Ok(format!("{}; {tenants}", load.finish().await?))
 }
 
@@ -88,13 +88,13 @@ async fn first_timer(flower: &Flower) -> Result<()> {
 
 /// The previous release refuses a member's data and leaves it intact.
 async fn is_locked_out(flower: &Flower, previous: Flavor) -> Result<()> {
-    let (scene, pod) = (&flower.scene, flower.follower().await?);
+    let (fixture, pod) = (&flower.fixture, flower.follower().await?);
     let member = flower.member(&pod).await?;
-    set_image(scene, &pod, &previous.image("flower")).await?;
+    set_image(fixture, &pod, &previous.image("flower")).await?;
     wait_for("the previous release refuses to start", LIMIT, || async {
-        let log = scene
+        let log = fixture
             .cluster
-            .kubectl(&["-n", &scene.namespace, "logs", &pod])
+            .kubectl(&["-n", &fixture.namespace, "logs", &pod])
             .await?;
         ensure!(
             log.contains("identity.json has format 2"),
@@ -104,7 +104,7 @@ async fn is_locked_out(flower: &Flower, previous: Flavor) -> Result<()> {
     })
     .await?;
     let image = Release.image("flower");
-    set_image(scene, &pod, &image).await?;
+    set_image(fixture, &pod, &image).await?;
     wait_for("the member is back with its data", LIMIT, || async {
         all_run(&flower.pods().await?, &image)?;
         ensure!(flower.member(&pod).await? == member, "it was replaced");
@@ -113,30 +113,30 @@ async fn is_locked_out(flower: &Flower, previous: Flavor) -> Result<()> {
     .await
 }
 
-async fn set_image(scene: &Scene, pod: &str, image: &str) -> Result<()> {
+async fn set_image(fixture: &Fixture, pod: &str, image: &str) -> Result<()> {
     let (object, change) = (format!("pod/{pod}"), format!("*={image}"));
-    let args = ["-n", &scene.namespace, "set", "image", &object, &change];
-    scene.cluster.kubectl(&args).await.map(drop)
+    let args = ["-n", &fixture.namespace, "set", "image", &object, &change];
+    fixture.cluster.kubectl(&args).await.map(drop)
 }
 
-async fn install_crd(scene: &Scene, flavor: Flavor) -> Result<()> {
+async fn install_crd(fixture: &Fixture, flavor: Flavor) -> Result<()> {
     let chart = flavor.source().join("charts").join(CRDS);
-    install(&scene.cluster.paths, CRDS, &chart, &[]).await
+    install(&fixture.cluster.paths, CRDS, &chart, &[]).await
 }
 
 /// Installs an operator and waits until no other version runs.
-async fn install_operator(scene: &Scene, flavor: Flavor) -> Result<()> {
+async fn install_operator(fixture: &Fixture, flavor: Flavor) -> Result<()> {
     let chart = flavor.source().join("charts").join(OPERATOR);
     install(
-        &scene.cluster.paths,
+        &fixture.cluster.paths,
         OPERATOR,
         &chart,
         &[&flavor.helm_values()],
     )
     .await?;
-    let system = Scene {
+    let system = Fixture {
         namespace: OPERATOR_NAMESPACE.to_owned(),
-        ..scene.clone()
+        ..fixture.clone()
     };
     wait_for("the other operator has exited", LIMIT, || async {
         let mut pods = system.list("Pod", "").await?;
@@ -150,7 +150,7 @@ async fn install_operator(scene: &Scene, flavor: Flavor) -> Result<()> {
 /// the pod template nor restart a pod.
 async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
     let (before, template) = (flower.incarnations().await?, pod_template(flower).await?);
-    install_operator(&flower.scene, flavor).await?;
+    install_operator(&flower.fixture, flavor).await?;
     // A new generation that leaves the pods alone shows when this operator has reconciled.
     let policy = if flavor == Release {
         "Retain"
@@ -174,7 +174,7 @@ async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
 }
 
 async fn pod_template(flower: &Flower) -> Result<Value> {
-    let mut set = flower.scene.get("StatefulSet", &flower.set()).await?;
+    let mut set = flower.fixture.get("StatefulSet", &flower.set()).await?;
     Ok(set["spec"]["template"].take())
 }
 
@@ -200,14 +200,14 @@ fn all_run(pods: &[Value], image: &str) -> Result<()> {
 /// Switches two pods to `sender` in place and replaces the third, which keeps the spec's image
 /// and must catch up from a snapshot.
 async fn snapshot_from(flower: &Flower, sender: Flavor) -> Result<()> {
-    let (scene, image) = (&flower.scene, sender.image("flower"));
+    let (fixture, image) = (&flower.fixture, sender.image("flower"));
     for pod in [flower.pod(0), flower.pod(1)] {
-        set_image(scene, &pod, &image).await?;
+        set_image(fixture, &pod, &image).await?;
         wait_for(
             "the pod runs the sender with a purged log",
             LIMIT,
             || async {
-                all_run(&[scene.get("Pod", &pod).await?], &image)?;
+                all_run(&[fixture.get("Pod", &pod).await?], &image)?;
                 let report = flower.reports().await?.remove(&pod).context("no report")?;
                 ensure!(
                     report.ready && report.positions.purged > 0,

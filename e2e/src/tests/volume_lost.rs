@@ -8,7 +8,7 @@ use flower_api::report::Report;
 use serde_json::json;
 
 use super::Test;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{Flower, LEDGER};
 use crate::progress::wait_for;
 use crate::workload::Workload;
@@ -17,16 +17,16 @@ use crate::workload::Workload;
 pub const FOLLOWER: Test = Test {
     name: "follower-volume-lost",
     in_ci: true,
-    what: "a follower loses its claim and pod after a log purge; a new member gets one snapshot and becomes a voter in the same term",
-    run: |scene| Box::pin(run(scene, false)),
+    description: "a follower loses its claim and pod after a log purge; a new member gets one snapshot and becomes a voter in the same term",
+    run: |fixture| Box::pin(run(fixture, false)),
 };
 
 /// The leader loses its volume.
 pub const LEADER: Test = Test {
     name: "leader-volume-lost",
     in_ci: false,
-    what: "the leader loses its claim and pod after a log purge; a new member replaces it, with one change of term",
-    run: |scene| Box::pin(run(scene, true)),
+    description: "the leader loses its claim and pod after a log purge; a new member replaces it, with one change of term",
+    run: |fixture| Box::pin(run(fixture, true)),
 };
 
 /// Applies a cluster with a short log and writes until the log is purged, so that a new member
@@ -49,8 +49,8 @@ pub(super) async fn purged(flower: &Flower, source: &str) -> Result<(Workload, R
     Ok((work, report))
 }
 
-async fn run(scene: Scene, of_leader: bool) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture, of_leader: bool) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let (work, before) = purged(&flower, LEDGER).await?;
     let (leader, _) = flower.leader().await?;
     let names: Vec<_> = (0..3).map(|ordinal| flower.pod(ordinal)).collect();
@@ -77,7 +77,7 @@ async fn run(scene: Scene, of_leader: bool) -> Result<String> {
         "the term moved {moved} times"
     );
     Ok(format!(
-        "{victim}: {lost} is gone, {} votes after one image; the term moved {moved} times; {} mutations, none lost",
+        "{victim}: {lost} is gone, {} votes after one snapshot; the term moved {moved} times; {} mutations, none lost",
         newcomer
             .identity
             .member

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::Test;
 use super::volume_lost::purged;
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{Flower, LEDGER};
 use crate::progress::{note, wait_for};
 
@@ -16,8 +16,8 @@ use crate::progress::{note, wait_for};
 pub const TEST: Test = Test {
     name: "volume-wiped",
     in_ci: false,
-    what: "a follower is refused and then replaced after its volume is wiped, or only its data is",
-    run: |scene| Box::pin(run(scene)),
+    description: "a follower is refused and then replaced after its volume is wiped, or only its data is",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// The part of the data directory that survives.
@@ -27,17 +27,17 @@ enum Left {
     Identity,
 }
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let (work, _) = purged(&flower, LEDGER).await?;
-    let mut saw = Vec::new();
+    let mut summaries = Vec::new();
     for left in [Left::Nothing, Left::Identity] {
-        saw.push(round(&flower, left).await?);
+        summaries.push(round(&flower, left).await?);
     }
     let history = work.finish().await?;
     Ok(format!(
         "{}; {} mutations, none lost",
-        saw.join("; "),
+        summaries.join("; "),
         history.acknowledged()
     ))
 }
@@ -65,9 +65,10 @@ async fn round(flower: &Flower, left: Left) -> Result<String> {
         before.term,
         after.term
     );
-    let said = format!("{left:?} left of {lost} in {victim}: replaced by one image, term unmoved");
-    note(&said);
-    Ok(said)
+    let summary =
+        format!("{left:?} left of {lost} in {victim}: replaced by one snapshot, term unmoved");
+    note(&summary);
+    Ok(summary)
 }
 
 /// Removes the files under the running process.
@@ -92,21 +93,21 @@ fn wipe(volume: &Path, left: Left) -> Result<()> {
 /// Waits until the new process logs that it rejected a request for the old member, or that it
 /// joined as a new member before any such request arrived.
 async fn refused(flower: &Flower, pod: &str) -> Result<&'static str> {
-    let namespace = flower.scene.namespace.clone();
-    let cluster = flower.scene.cluster.clone();
+    let namespace = flower.fixture.namespace.clone();
+    let cluster = flower.fixture.cluster.clone();
     wait_for(
-        "the wiped node refuses what is for the old member",
+        "the wiped node refuses requests for the old member",
         Duration::from_secs(60),
         || async {
             let log = cluster.kubectl(&["-n", &namespace, "logs", pod]).await?;
-            let says = |what| log.lines().any(|line| line.contains(what));
-            if says("the expected member is gone") {
-                return Ok("refused what was for the old member");
+            let logged = |what| log.lines().any(|line| line.contains(what));
+            if logged("the expected member is gone") {
+                return Ok("refused requests for the old member");
             }
-            let joined = says("joined a cluster");
+            let joined = logged("joined a cluster");
             joined
-                .then_some("joined before anybody asked for the old member")
-                .context("its log says neither")
+                .then_some("joined before any request for the old member")
+                .context("its log shows neither a refusal nor a join")
         },
     )
     .await

@@ -15,7 +15,7 @@ use tokio::sync::mpsc;
 use super::Test;
 use super::derived::agreed;
 use super::restarts::{uids, watch_restarts};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::{BOARD, Flower};
 use crate::paths::target;
 use crate::progress::seconds;
@@ -25,25 +25,25 @@ use crate::workload::{Caller, Workload};
 pub const TEST: Test = Test {
     name: "watched",
     in_ci: true,
-    what: "during a rolling restart, `flower watch` keeps delivering real states in order and ends with the latest; checksums and recomputed cells match",
-    run: |scene| Box::pin(run(scene)),
+    description: "during a rolling restart, `flower watch` keeps delivering real states in order and ends with the latest; checksums and recomputed cells match",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 /// A line of `flower watch` output, with its arrival time.
 type Shown = (Instant, Value);
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     flower.apply_app(BOARD, json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 3, Duration::from_millis(5)).await?;
-    work.flows(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(30)).await?;
     let (mut child, mut lines) = follow(&flower).await?;
     let before = uids(&flower).await?;
     let set = format!("statefulset/{}", flower.set());
-    scene
+    fixture
         .cluster
-        .kubectl(&["-n", &scene.namespace, "rollout", "restart", &set])
+        .kubectl(&["-n", &fixture.namespace, "rollout", "restart", &set])
         .await?;
     let turns = watch_restarts(&flower, &before).await?;
     let restarted = Instant::now();
@@ -51,12 +51,12 @@ async fn run(scene: Scene) -> Result<String> {
     let history = work.finish().await?;
     let newest = Caller::of(&flower)
         .await?
-        .query_patiently("board", "fresh", &json!({}))
+        .query_with_retries("board", "fresh", &json!({}))
         .await?;
     let shown = until(&mut lines, &newest).await?;
     child.kill().await?;
-    let longest = judge(&shown)?;
-    let counts = goes_on(&shown, &turns, restarted)?;
+    let longest = check_states(&shown)?;
+    let counts = updates_per_restart(&shown, &turns, restarted)?;
     let agreed = agreed(&flower).await?;
     Ok(format!(
         "{} states of {} mutations were shown, {counts:?} while each pod was replaced, the longest time between two {}, the last is the newest; {agreed}",
@@ -115,12 +115,16 @@ async fn until(lines: &mut mpsc::UnboundedReceiver<Shown>, newest: &Value) -> Re
 
 /// Counts the states shown during each pod's restart, up to the next one's. Fails if any count is
 /// zero.
-fn goes_on(shown: &[Shown], turns: &[(Instant, String)], end: Instant) -> Result<Vec<usize>> {
-    let ends = turns.iter().skip(1).map(|(begun, _)| *begun).chain([end]);
-    let count = |((begun, pod), end): (&(Instant, String), Instant)| {
+fn updates_per_restart(
+    shown: &[Shown],
+    turns: &[(Instant, String)],
+    end: Instant,
+) -> Result<Vec<usize>> {
+    let ends = turns.iter().skip(1).map(|(start, _)| *start).chain([end]);
+    let count = |((start, pod), end): (&(Instant, String), Instant)| {
         let states = shown
             .iter()
-            .filter(|(at, state)| (*begun..end).contains(at) && state["problem"].is_null());
+            .filter(|(at, state)| (*start..end).contains(at) && state["problem"].is_null());
         let count = states.count();
         ensure!(
             count > 0,
@@ -133,7 +137,7 @@ fn goes_on(shown: &[Shown], turns: &[(Instant, String)], end: Instant) -> Result
 
 /// Checks the states, and returns the longest time between two. Each client enters 1, 2, 3…, so
 /// every count must have the matching sum, and no count may decrease.
-fn judge(shown: &[Shown]) -> Result<Duration> {
+fn check_states(shown: &[Shown]) -> Result<Duration> {
     let (mut revision, mut longest) = (0, Duration::ZERO);
     let mut counts: BTreeMap<i64, i64> = BTreeMap::new();
     let mut last: Option<&Shown> = None;
@@ -159,7 +163,7 @@ fn judge(shown: &[Shown]) -> Result<Duration> {
             ensure!(count >= was, "from {was} entries back to {count}");
         }
         if let Some((before, old)) = last {
-            ensure!(old["value"] != state["value"], "told again: {state}");
+            ensure!(old["value"] != state["value"], "duplicate update: {state}");
             longest = longest.max(at.duration_since(*before));
         }
         last = Some(now);

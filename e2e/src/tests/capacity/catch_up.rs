@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::{LIMIT, batches, event, members, start, status};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::run::run as command;
 use crate::tests::Test;
@@ -13,12 +13,12 @@ use crate::tests::Test;
 pub const TEST: Test = Test {
     name: "catch-up",
     in_ci: false,
-    what: "a follower with a stalled disk gets a snapshot beyond the thresholds, with progress in the status",
-    run: |scene| Box::pin(run(scene)),
+    description: "a follower with a stalled disk gets a snapshot beyond the thresholds, with progress in the status",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let snapshot =
         json!({"afterLogBytes": "256Mi", "bandwidth": "1Mi", "catchUp": {"lagBytes": "8Mi"}});
     let load = start(

@@ -5,7 +5,7 @@ use flower_api::limits::MIB;
 use serde_json::json;
 
 use super::{LIMIT, batches, event, members, start};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::steady::Steady;
 use crate::tests::Test;
@@ -14,12 +14,12 @@ use crate::tests::Test;
 pub const TEST: Test = Test {
     name: "compaction",
     in_ci: false,
-    what: "after 90 % of the rows are deleted, every member compacts in turn and no call fails",
-    run: |scene| Box::pin(run(scene)),
+    description: "after 90 % of the rows are deleted, every member compacts in turn and no call fails",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let storage = |enabled| json!({"storage": {"size": "1Gi", "compaction": {"enabled": enabled}}});
     let load = start(&flower, storage(false)).await?;
     batches(&flower, "fill", 200).await?;

@@ -5,7 +5,7 @@ use flower_api::{limits::MIB, report::Report};
 use serde_json::{Value, json};
 
 use super::{LIMIT, event, members, start, status};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::tests::Test;
 
@@ -13,8 +13,8 @@ use crate::tests::Test;
 pub const TEST: Test = Test {
     name: "resize",
     in_ci: true,
-    what: "memory grows in place, a pod shrunk from outside restarts itself, and workers follow the CPU limit",
-    run: |scene| Box::pin(run(scene)),
+    description: "memory grows in place, a pod shrunk from outside restarts itself, and workers follow the CPU limit",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
 fn memory(mib: u64) -> Value {
@@ -29,8 +29,8 @@ fn sized_for(mib: u64) -> impl Fn(&Report) -> bool {
     }
 }
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = start(&flower, json!({"resources": memory(512)})).await?;
     let pods = flower.incarnations().await?;
 
@@ -41,9 +41,9 @@ async fn run(scene: Scene) -> Result<String> {
 
     let (leader, _) = flower.wait_leader().await?;
     let patch = json!({"spec": {"containers": [{"name": "flower", "resources": memory(320)}]}});
-    let target = ["-n", &scene.namespace, "patch", "pod", &leader];
+    let target = ["-n", &fixture.namespace, "patch", "pod", &leader];
     let change = ["--subresource=resize", "-p", &patch.to_string()];
-    scene
+    fixture
         .cluster
         .kubectl(&[&target[..], &change].concat())
         .await?;

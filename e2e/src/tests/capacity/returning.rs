@@ -6,7 +6,7 @@ use kube::Api;
 use serde_json::json;
 
 use super::{LIMIT, batches, members, start, status};
-use crate::cluster::{Scene, condition, ensure_condition};
+use crate::cluster::{Fixture, condition, ensure_condition};
 use crate::flower::Flower;
 use crate::tests::{Test, conditions::reported, drained::node_of};
 
@@ -14,12 +14,12 @@ use crate::tests::{Test, conditions::reported, drained::node_of};
 pub const TEST: Test = Test {
     name: "returning",
     in_ci: false,
-    what: "a pod that returns needing a snapshot is unready and blocks the next eviction; without a caught-up majority the cluster is not Available",
-    run: |scene| Box::pin(run(scene)),
+    description: "a pod that returns needing a snapshot is unready and blocks the next eviction; without a caught-up majority the cluster is not Available",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let snapshot = json!({"afterLogBytes": "1Mi", "bandwidth": "1Mi"});
     let load = start(
         &flower,
@@ -34,8 +34,8 @@ async fn run(scene: Scene) -> Result<String> {
         .find(|pod| *pod != leader && *pod != away);
     let other = other.context("there is no third pod")?;
 
-    let node = node_of(&scene, &away).await?;
-    scene.cluster.kubectl(&["cordon", &node]).await?;
+    let node = node_of(&fixture, &away).await?;
+    fixture.cluster.kubectl(&["cordon", &node]).await?;
     let filled = async {
         ensure!(
             evict(&flower, &away).await? == 201,
@@ -45,11 +45,11 @@ async fn run(scene: Scene) -> Result<String> {
         batches(&flower, "fill", 130).await
     }
     .await;
-    scene.cluster.kubectl(&["uncordon", &node]).await?;
+    fixture.cluster.kubectl(&["uncordon", &node]).await?;
     filled?;
 
     while status(&flower, "/snapshot/percent").await?.as_u64() < Some(20) {
-        let pod = scene.get("Pod", &away).await?;
+        let pod = fixture.get("Pod", &away).await?;
         ensure!(
             ensure_condition(&pod, "Ready").is_err(),
             "{away} is ready during its snapshot"
@@ -59,7 +59,7 @@ async fn run(scene: Scene) -> Result<String> {
         tokio::time::sleep(std::time::Duration::from_millis(500)).await;
     }
 
-    // A failure does not ask the disruption budget.
+    // A failure bypasses the disruption budget.
     flower
         .signal(&other, nix::sys::signal::Signal::SIGSTOP)
         .await?;
@@ -79,10 +79,10 @@ async fn run(scene: Scene) -> Result<String> {
 
 /// The HTTP status of an eviction.
 async fn evict(flower: &Flower, pod: &str) -> Result<u16> {
-    let mut config = crate::kube::config(&flower.scene.cluster.paths).await?;
+    let mut config = crate::kube::config(&flower.fixture.cluster.paths).await?;
     // By default the client retries a 429 until the eviction succeeds.
     config.default_retry = false;
-    let pods: Api<Pod> = Api::namespaced(config.try_into()?, &flower.scene.namespace);
+    let pods: Api<Pod> = Api::namespaced(config.try_into()?, &flower.fixture.namespace);
     let eviction =
         json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}});
     let params = kube::api::PostParams::default();

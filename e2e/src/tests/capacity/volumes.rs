@@ -5,7 +5,7 @@ use flower_api::limits::MIB;
 use serde_json::json;
 
 use super::{LIMIT, event, members, start};
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::tests::Test;
 use crate::tests::{conditions::reported, storage_full::fill};
@@ -14,12 +14,12 @@ use crate::tests::{conditions::reported, storage_full::fill};
 pub const TEST: Test = Test {
     name: "volumes-grow",
     in_ci: true,
-    what: "full volumes expand by storage.size and by autoGrow; another class replaces members one at a time",
-    run: |scene| Box::pin(run(scene)),
+    description: "full volumes expand by storage.size and by autoGrow; another class replaces members one at a time",
+    run: |fixture| Box::pin(run(fixture)),
 };
 
-async fn run(scene: Scene) -> Result<String> {
-    let flower = Flower::new(&scene, "db");
+async fn run(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
     let load = start(
         &flower,
         json!({"storage": {"storageClassName": "flower-expandable"}}),
@@ -41,7 +41,7 @@ async fn run(scene: Scene) -> Result<String> {
         })
         .await?;
         flower.ready(LIMIT).await?;
-        load.flows().await?;
+        load.wait_for_writes().await?;
         claims_are(&flower, "flower-expandable", size).await?;
     }
     event(&flower, "VolumeExpanded").await?;
@@ -62,7 +62,7 @@ async fn run(scene: Scene) -> Result<String> {
 }
 
 async fn claims_are(flower: &Flower, class: &str, size: &str) -> Result<()> {
-    for claim in flower.scene.list("PersistentVolumeClaim", "").await? {
+    for claim in flower.fixture.list("PersistentVolumeClaim", "").await? {
         let spec = &claim["spec"];
         ensure!(
             spec["storageClassName"] == class && spec["resources"]["requests"]["storage"] == size,

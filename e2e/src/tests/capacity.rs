@@ -48,8 +48,8 @@ async fn batches(flower: &Flower, name: &str, count: u32) -> Result<()> {
     for n in 0..count {
         let key = uuid::Uuid::now_v7().to_string();
         wait_for("a batch is written", LIMIT, || async {
-            let answer = caller.mutate(name, &key, &json!({"n": n})).await?;
-            ensure!(answer.status == 200, "{}", answer.body);
+            let response = caller.mutate(name, &key, &json!({"n": n})).await?;
+            ensure!(response.status == 200, "{}", response.body);
             Ok(())
         })
         .await?;
@@ -75,7 +75,7 @@ async fn members(
 
 async fn event(flower: &Flower, reason: &str) -> Result<()> {
     wait_for(&format!("the event {reason}"), LIMIT, || async {
-        let events = flower.scene.list("Event", "").await?;
+        let events = flower.fixture.list("Event", "").await?;
         ensure!(
             events.iter().any(|event| event["reason"] == reason),
             "not published"

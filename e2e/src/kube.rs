@@ -51,7 +51,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
     .await?;
     step(
         "base objects",
-        kubectl_apply(paths, include_str!("../../manifests/base.yaml")),
+        kubectl_apply(paths, include_str!("../manifests/base.yaml")),
     )
     .await?;
     step("three nodes", async {
@@ -71,7 +71,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
 }
 
 /// Undoes a test's leftover faults: thaws volumes, restarts programs and uncordons nodes.
-pub async fn mend(paths: &Paths) -> Result<()> {
+pub async fn repair(paths: &Paths) -> Result<()> {
     for mount in std::fs::read_dir(paths.at("mounts")?).into_iter().flatten() {
         // Fails harmlessly if the volume is not frozen.
         let _ = run(
@@ -117,7 +117,7 @@ pub async fn kubectl_apply(paths: &Paths, manifest: &str) -> Result<()> {
 
 /// A client of the cluster's API, as the administrator.
 pub async fn client(paths: &Paths) -> Result<kube::Client> {
-    kube::Client::try_from(config(paths).await?).context("making a client of the API server")
+    kube::Client::try_from(config(paths).await?).context("creating a client for the API server")
 }
 
 /// The administrator's client configuration.

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use futures::future::BoxFuture;
 
-use crate::cluster::Scene;
+use crate::cluster::Fixture;
 use crate::flavor::Flavor;
 
 mod admission;
@@ -62,9 +62,9 @@ pub struct Test {
     /// Whether it runs without `--all`.
     pub in_ci: bool,
     /// The behavior that it verifies.
-    pub what: &'static str,
+    pub description: &'static str,
     /// Runs it and returns a summary.
-    pub run: fn(Scene) -> BoxFuture<'static, Result<String>>,
+    pub run: fn(Fixture) -> BoxFuture<'static, Result<String>>,
 }
 
 /// The error of a test that is skipped because an optional program is missing.
@@ -149,8 +149,8 @@ pub const ALL: &[Test] = &[
     capacity::forecast::TEST,
     memory::TEST,
     drained::TEST,
-    node_lost::A_WHILE,
-    node_lost::FOR_GOOD,
+    node_lost::TEMPORARY,
+    node_lost::PERMANENT,
     operator_killed::GROWING,
     operator_killed::CHANGING,
     operator_quiet::TEST,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::kube::client;
-use crate::paths::{Paths, write_whole};
+use crate::paths::{Paths, write_atomically};
 use crate::process::{Daemon, start};
 
 pub mod monitors;
@@ -23,7 +23,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
     let own = own_program();
     let copy = paths.at("bin/flower-e2e-agent")?;
     if !same(own, &copy) {
-        write_whole(&copy, &std::fs::read(own)?)?;
+        write_atomically(&copy, &std::fs::read(own)?)?;
         std::fs::set_permissions(&copy, std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
     }
     let daemon = Daemon {
