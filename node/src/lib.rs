@@ -2,22 +2,61 @@
 //! keeps the module paths of earlier releases. `tests/released/paths.rs` checks that they resolve.
 
 #[doc(hidden)]
-pub use flower_cli::{self as cli, admin_client, client, dev, serve};
-#[doc(hidden)]
-pub use flower_server::{
-    backup, config,
-    consensus::{self, recent},
-    env,
-    group::{self, deploy, explain, export, import, service},
-    host::{self, cgroup, footprint},
-    http::{self, auth},
-    metrics,
-    net::{self, dial, forward, share},
-    partition::{
-        self,
-        read::{self, query, watch},
-        write::{self, prepare, route},
+pub use {
+    flower_cli::{self as cli, admin_client, client, dev, serve},
+    flower_server::{
+        config,
+        consensus::{self, node, recent},
+        env,
+        host::{self, cgroup, footprint},
+        metrics,
+        net::{dial, forward, share},
+        partition::{
+            self,
+            read::{self, query, watch},
+            write::{self, prepare, route},
+        },
+        server::{logging, run},
+        users::tokens as auth,
+        workers,
     },
-    server::{self, lifecycle as node, logging, run},
-    users, workers,
+    group::{deploy, explain, export, import, service},
 };
+
+#[doc(hidden)]
+pub mod backup {
+    pub use flower_server::config::{BackupSettings, Schedule};
+}
+
+#[doc(hidden)]
+pub mod group {
+    pub mod deploy {}
+    pub mod explain {}
+    pub mod export {
+        pub use flower_server::group::Pages;
+    }
+    pub mod import {}
+    pub mod service {
+        pub use flower_server::{config::ServeSettings, group::Found, service::Service};
+    }
+}
+
+#[doc(hidden)]
+pub mod http {
+    pub use flower_server::{http::*, users::tokens as auth};
+}
+
+#[doc(hidden)]
+pub mod net {
+    pub use flower_server::{env::tls, net::*};
+}
+
+#[doc(hidden)]
+pub mod server {
+    pub use flower_server::{consensus::node as lifecycle, server::*};
+}
+
+#[doc(hidden)]
+pub mod users {
+    pub use flower_server::config::{JwtSettings, KeySource, UserSettings};
+}

@@ -4,7 +4,7 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::admin::{Fence, path};
-use flower_server::{group::service::ServeSettings, host::Host, http::auth::Tokens};
+use flower_server::{config::ServeSettings, host::Host, users::tokens::Tokens};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 

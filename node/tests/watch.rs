@@ -9,7 +9,9 @@ use std::{
 
 use flower_api::limits::KIB;
 use flower_server::{
-    config::WatchLimits, group::service::ServeSettings, host::Host, http::auth::Tokens,
+    config::{ServeSettings, WatchLimits},
+    host::Host,
+    users::tokens::Tokens,
 };
 use http::Method;
 use serde_json::{Value, json};

@@ -17,13 +17,12 @@ use flower_api::{
     report::{BuildInfo, Lifecycle, Report},
 };
 use flower_server::{
-    config::{BadSettings, Config, Given, WriteOptions, unknown_variables},
+    config::{BadSettings, Config, Given, ProviderOptions, WriteOptions, unknown_variables},
     host::{
         Host,
         cgroup::{Cgroup, memory_limit},
     },
     server::{logging, run::Running},
-    users::ProviderOptions,
 };
 
 use super::{

@@ -1,5 +1,5 @@
 //! `flower serve`: turns settings into a running node, and stops it on a signal. It reads the
-//! environment, installs the panic hook and owns the runtime. [`flower_server::server::lifecycle`] opens
+//! environment, installs the panic hook and owns the runtime. [`flower_server::consensus::node`] opens
 //! the node itself.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
@@ -11,8 +11,8 @@ use std::{process::ExitCode, sync::Arc, time::Duration};
 
 use flower_api::{limits::MIB, sizing::MemoryPlan};
 use flower_server::{
-    capacity::limits::{self, Policy},
-    config::{BadSettings, Config, Given, WriteOptions, unknown_variables},
+    capacity::limits::Policy,
+    config::{BadSettings, Config, Given, ProviderOptions, WriteOptions, unknown_variables},
     env::Fatal,
     error,
     host::{
@@ -20,10 +20,9 @@ use flower_server::{
         cgroup::{Cgroup, LimitSource, cpu_limit, memory_limit},
         footprint::Meter,
     },
-    http::auth::Tokens,
     info,
     server::{logging, run::Running},
-    users::ProviderOptions,
+    users::tokens::Tokens,
     warn,
 };
 use tokio::runtime::{Builder, Handle, Runtime};
@@ -263,18 +262,13 @@ async fn until_stopped(
             return Ok(Stop::Exit);
         }
     };
-    let outgrown = async {
-        match running.service() {
-            Some(service) => limits::follow(service, &Host::default(), policy).await,
-            None => std::future::pending().await,
-        }
-    };
+    let host = Host::default();
     let next = tokio::select! {
         name = signals.next() => {
             info!(signal = name, "stopping");
             Stop::Exit
         }
-        () = outgrown => Stop::Restart,
+        () = running.follow_limits(&host, policy) => Stop::Restart,
         fatal = tasks.fatal() => return Err(fatal),
     };
     tokio::select! {

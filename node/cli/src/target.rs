@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, builder::ArgPredicate};
 use flower_api::admin::Endpoint;
-use flower_server::{host::Host, http::auth};
+use flower_server::{host::Host, users::tokens};
 
 use super::{
     Failure,
@@ -112,7 +112,7 @@ fn token(given: Option<&str>, dir: Option<&Path>, file: &str) -> Result<Option<S
         let text = Host::default()
             .read(&path)
             .map_err(|e| bad(e.to_string()))?;
-        return Ok(auth::tokens(&text).map_err(bad)?.into_iter().next());
+        return Ok(tokens::tokens(&text).map_err(bad)?.into_iter().next());
     }
     Ok(given.filter(|token| !token.is_empty()).map(str::to_owned))
 }

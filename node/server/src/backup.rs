@@ -18,7 +18,6 @@ pub mod plan;
 mod providers;
 mod restore;
 mod retention;
-mod settings;
 pub mod store;
 #[cfg(test)]
 mod tests;
@@ -38,6 +37,7 @@ use flower_engine::{Space, View, key::meta};
 use parking_lot::Mutex;
 
 use crate::{
+    config::BackupSettings,
     consensus::{Consensus, Rejoined},
     env::{Env, LaneId},
     partition::write::route::Router,
@@ -49,7 +49,6 @@ use leader::Leader;
 use origin::restored_from;
 pub(crate) use restore::Mode;
 pub use restore::rejoin_timeline;
-pub use settings::{BackupSettings, Schedule};
 use store::Folder;
 
 /// A node's backups and restore.

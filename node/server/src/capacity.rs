@@ -5,47 +5,61 @@ mod forecast;
 mod history;
 pub mod limits;
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use flower_api::{capacity::Capacity, sizing::MemoryPlan};
 use flower_store::compaction;
+use parking_lot::Mutex;
 
-use crate::{env::Fatal, group::service::Service};
+use crate::{env::Fatal, group::Group};
 use history::{History, Sample};
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);
 
+/// Samples a node's usage, and resizes its caches.
+pub(crate) struct Monitor {
+    group: Arc<Group>,
+    sizing: Mutex<Sizing>,
+}
+
 /// The part of a node's sizing that changes while it runs.
-pub(crate) struct Sizing {
-    pub(crate) plan: Option<MemoryPlan>,
+struct Sizing {
+    plan: Option<MemoryPlan>,
     target_workers: u32,
     history: History,
 }
 
-impl Sizing {
-    pub(crate) fn new(plan: Option<MemoryPlan>, workers: u32) -> Self {
-        Self {
+impl Monitor {
+    pub(crate) fn new(group: &Arc<Group>, plan: Option<MemoryPlan>) -> Self {
+        let sizing = Sizing {
             plan,
-            target_workers: workers,
+            target_workers: group.settings.workers,
             history: History::default(),
+        };
+        Self {
+            group: group.clone(),
+            sizing: sizing.into(),
         }
     }
-}
 
-impl Service {
+    pub(crate) fn plan(&self) -> Option<MemoryPlan> {
+        self.sizing.lock().plan
+    }
+
     /// Records disk and cache usage until the node stops.
-    pub(crate) async fn sample_usage(self) -> Result<(), Fatal> {
+    pub(crate) async fn sample_usage(self: Arc<Self>) -> Result<(), Fatal> {
         let mut snapshots = 0;
         while self
+            .group
             .env
-            .within(SAMPLE_EVERY, self.env.tasks.stopping())
+            .within(SAMPLE_EVERY, self.group.env.tasks.stopping())
             .await
             .is_none()
         {
-            let (view, disk) = (self.consensus.view(), self.consensus.disk());
-            let state = self.consensus.committed_stats();
+            let (view, disk) = (self.group.consensus.view(), self.group.consensus.disk());
+            let state = self.group.consensus.committed_stats();
             let sample = Sample {
-                at: self.env.clock.mono(),
+                at: self.group.now(),
                 used_bytes: disk.capacity_bytes.saturating_sub(disk.free_bytes),
                 stored_bytes: state.totals.stored_bytes(),
                 receipt_bytes: state.receipt_bytes,
@@ -58,7 +72,7 @@ impl Service {
             };
             // Catching up is not growth, and installing a snapshot resets the cache counters.
             let installed = std::mem::replace(&mut snapshots, view.images_received()) != snapshots;
-            let replaying = !*self.consensus.recovered().borrow();
+            let replaying = !*self.group.consensus.recovered().borrow();
             let history = &mut self.sizing.lock().history;
             if installed || replaying {
                 *history = History::default();
@@ -69,13 +83,13 @@ impl Service {
     }
 
     /// The capacity section of the node's report.
-    pub(crate) fn capacity(&self) -> Capacity {
-        let consensus = &self.consensus;
+    pub(crate) fn report(&self) -> Capacity {
+        let consensus = &self.group.consensus;
         let sizing = self.sizing.lock();
         let window = sizing.history.window();
-        let retention = Duration::from_millis(self.settings.retention_ms);
+        let retention = Duration::from_millis(self.group.settings.retention_ms);
         Capacity {
-            workers: self.settings.workers,
+            workers: self.group.settings.workers,
             target_workers: sizing.target_workers,
             recommended_memory_bytes: window
                 .zip(sizing.plan)
@@ -92,11 +106,16 @@ impl Service {
 
     /// Applies a new memory plan to the caches that can be resized while open.
     async fn resize(&self, plan: MemoryPlan) {
-        self.queries.registry().resize_cache(plan.query_cache_bytes);
-        self.consensus
+        self.group
+            .queries
+            .registry()
+            .resize_cache(plan.query_cache_bytes);
+        self.group
+            .consensus
             .recent()
             .with(|ring| ring.resize(plan.recent_bytes));
-        self.consensus
+        self.group
+            .consensus
             .resize_value_cache(plan.value_cache_bytes)
             .await;
         self.sizing.lock().plan = Some(plan);

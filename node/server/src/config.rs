@@ -16,16 +16,20 @@ mod cors;
 mod environment;
 mod given;
 mod options;
+mod serve;
 mod table;
 mod users;
 mod value;
 
+pub use backup::{BackupSettings, Schedule};
 pub use cors::CorsOrigins;
 pub use environment::{CLI_VARIABLES, unknown_variables};
 pub use given::Given;
 use given::Source;
 pub use options::WriteOptions;
+pub use serve::ServeSettings;
 pub use table::{SETTINGS, Setting};
+pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
 
 /// Validation errors, one human-readable line each.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -173,7 +177,7 @@ pub struct Config {
     /// Directory of the TLS files; `None` turns TLS off.
     pub tls_dir: Option<PathBuf>,
     /// Backups; `None` turns them off.
-    pub backup: Option<crate::backup::BackupSettings>,
+    pub backup: Option<BackupSettings>,
     /// How caches are sized.
     pub cache: CachePolicy,
     /// The memory profile.
@@ -213,7 +217,7 @@ pub struct Config {
     /// Origins allowed by CORS.
     pub cors: CorsOrigins,
     /// End users and anonymous callers.
-    pub users: crate::users::UserSettings,
+    pub users: UserSettings,
     /// Limits on calls.
     pub limits: CallLimits,
 }

@@ -10,6 +10,7 @@ mod real;
 mod resolver;
 mod seeds;
 mod tasks;
+pub mod tls;
 
 use std::{
     fmt,
@@ -186,7 +187,7 @@ pub trait Net: Send + Sync {
         Box::pin(std::future::ready(to.parse() == Ok(at)))
     }
     /// The TLS layer, if this network has one.
-    fn tls(&self) -> Option<&crate::net::tls::Tls> {
+    fn tls(&self) -> Option<&tls::Tls> {
         None
     }
 }

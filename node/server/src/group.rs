@@ -1,11 +1,301 @@
-//! Services of one Raft group: assembly, deployments, exports and imports.
+//! One Raft group as this node serves it: its write and read paths, and the administration that
+//! involves no other group. Work on a single partition goes through a [`Tenant`].
 
-mod clock;
-pub mod deploy;
-pub mod explain;
-pub mod export;
-mod features;
-pub mod import;
-mod jobs;
-pub mod service;
-mod staging;
+pub(crate) mod clock;
+mod explain;
+mod export;
+mod import;
+pub(crate) mod jobs;
+mod tenant;
+
+use std::sync::Arc;
+
+use flower_api::{
+    GroupId,
+    admin::{self, Bootstrap, Done, Fence},
+    report::{Identity, Lifecycle},
+    wire::{Problem, ReadClass, code},
+};
+use flower_engine::{
+    receipt::{self, IdempotencyKey, Receipt, Scope},
+    sequencer::{Command, Mark, Reply, SequencerSettings},
+};
+use tokio::sync::Semaphore;
+
+use crate::{
+    config::{ServeSettings, WriteOptions},
+    consensus::Consensus,
+    env::{Env, Fatal, Mono},
+    metrics::Metrics,
+    net::forward::Forwarder,
+    partition::{
+        read::{Reader, query::Queries, shared::evaluation::unreadable, watch},
+        write::{
+            Writer, WriterParts, backfill::Builder, relay, route::Router, scheduler::Scheduler,
+            unknown,
+        },
+    },
+    workers::Workers,
+};
+
+pub use export::Pages;
+pub(crate) use tenant::{Tenant, builds};
+
+/// This node's part of its group.
+pub(crate) struct Group {
+    pub env: Env,
+    /// Like `env`, with the wall clock that a majority agrees on.
+    pub agreed_time: Env,
+    pub consensus: Consensus,
+    pub workers: Workers,
+    pub router: Router,
+    pub reader: Reader,
+    pub queries: Queries,
+    /// Drives backfills.
+    pub builder: Builder,
+    pub settings: Arc<ServeSettings>,
+    /// One export at a time.
+    exporting: Arc<Semaphore>,
+    name: String,
+}
+
+impl Group {
+    /// Starts the write and read paths. `name` is the node's name.
+    pub fn start(
+        env: &Env,
+        consensus: &Consensus,
+        settings: ServeSettings,
+        options: WriteOptions,
+        name: &str,
+        metrics: &Arc<Metrics>,
+    ) -> Self {
+        let workers = Workers::new(env, settings.limits, settings.workers, settings.queue);
+        workers.tell_errors(settings.error_details);
+        let agreed_time = Env {
+            clock: consensus.agreed_clock(),
+            ..env.clone()
+        };
+        let writer = Writer::start(
+            WriterParts {
+                env: agreed_time.clone(),
+                consensus: consensus.clone(),
+                workers: workers.clone(),
+                metrics: metrics.clone(),
+                retention_ms: settings.retention_ms,
+            },
+            SequencerSettings {
+                // One worker is kept for queries.
+                parallel: settings.workers.saturating_sub(1).max(1) as usize,
+                queue: settings.queue,
+                ..SequencerSettings::default()
+            },
+        );
+        writer.set_batch_wait(options.batch_wait_ms);
+        let bounds = watch::bounds(&settings.watches);
+        let cache_bytes = settings.query_cache_bytes;
+        let queries = Queries::new(env, consensus, &workers, cache_bytes, bounds);
+        let forwarder = Forwarder::new(env, settings.response_bytes() as usize);
+        let router = Router::new(env, consensus, writer, forwarder);
+        relay::serve(env, consensus, &router, metrics, settings.unread_bytes);
+        Scheduler {
+            env: agreed_time.clone(),
+            consensus: consensus.clone(),
+            router: router.clone(),
+            metrics: metrics.clone(),
+            queue: settings.queue,
+        }
+        .start(options.hold_jobs);
+        Self {
+            env: env.clone(),
+            agreed_time,
+            consensus: consensus.clone(),
+            builder: Builder::start(env, consensus, &router),
+            router,
+            reader: Reader::new(env, consensus, &queries),
+            queries,
+            workers,
+            settings: Arc::new(settings),
+            exporting: Arc::new(Semaphore::new(1)),
+            name: name.into(),
+        }
+    }
+
+    pub fn id(&self) -> GroupId {
+        self.consensus.me().group
+    }
+
+    pub fn now(&self) -> Mono {
+        self.env.clock.mono()
+    }
+
+    /// The result of reading the state. The node stops if that failed.
+    pub fn stored<T>(&self, read: Result<T, flower_engine::ViewError>) -> Result<T, Box<Problem>> {
+        read.map_err(|error| unreadable(&self.env.tasks, &error))
+    }
+
+    /// Stuck threads cannot be killed. When there are too many, transfers leadership and exits, so
+    /// that the process is restarted.
+    pub async fn watch_workers(self: Arc<Self>) -> Result<(), Fatal> {
+        tokio::select! {
+            () = self.env.tasks.stopping() => return Ok(()),
+            () = self.workers.exhausted() => {}
+        }
+        error!(
+            stuck = self.workers.stuck(),
+            "half of the workers are stuck"
+        );
+        if let Err(problem) = self.consensus.hand_over().await {
+            warn!(%problem, "leadership transfer failed");
+        }
+        Err(Fatal::new(
+            "half of the workers are stuck in calls that cannot be interrupted, so the process \
+             must restart; the log identifies the bundle",
+        ))
+    }
+
+    /// Rejects calls on a node that is not in a group, where they would only time out.
+    pub fn takes_part(&self) -> Result<(), Box<Problem>> {
+        let why = match self.consensus.lifecycle() {
+            Lifecycle::Joining | Lifecycle::Member => return Ok(()),
+            Lifecycle::Uninitialized => "this node has not joined a cluster yet",
+            Lifecycle::Removed => "this node was removed from its group",
+            Lifecycle::Broken => "this node's data is unreadable",
+        };
+        let detail = format!("{why}; use another node");
+        Err(Box::new(
+            Problem::new(503, code::NOT_READY, "Not ready", detail).retryable(),
+        ))
+    }
+
+    /// The error for mutations while disk space is low, if it is.
+    pub fn storage_full(&self) -> Option<Problem> {
+        let full = self.consensus.without_room();
+        if full.is_empty() {
+            return None;
+        }
+        let members: Vec<String> = full.iter().map(ToString::to_string).collect();
+        let reserve = self.consensus.disk().reserve_bytes >> 20;
+        let detail = format!(
+            "free disk space is below the reserve on members {} (the leader's reserve is \
+             {reserve} MiB). Reads still work, but all mutations are rejected, including \
+             deletes. Expand the volumes, or move the data to a larger cluster with 'flower \
+             export' and 'flower import'",
+            members.join(", ")
+        );
+        let problem = Problem::new(503, code::STORAGE_FULL, "Storage full", detail);
+        Some(problem.retryable().setting("storage.size"))
+    }
+
+    /// This node's identity.
+    pub fn identity(&self) -> Identity {
+        let me = self.consensus.me();
+        Identity {
+            cluster: me.cluster(),
+            group: me.group,
+            member: Some(me.member),
+            lifecycle: self.consensus.lifecycle(),
+            broken: None,
+            copy: None,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            name: self.name.clone(),
+        }
+    }
+
+    /// If the call comes from a FlowerCluster, checks and stores its uid and generation.
+    pub async fn act_for(&self, fence: &Fence, deadline: Mono) -> Result<(), Box<Problem>> {
+        if fence.uid.is_empty() {
+            return Ok(());
+        }
+        let mark = Mark::Owner {
+            uid: fence.uid.clone(),
+            generation: fence.generation,
+            adopt: fence.adopt,
+        };
+        self.router
+            .lead(Command::Mark(mark), deadline)
+            .await
+            .map(drop)
+    }
+
+    /// Writes a metadata mark of the group.
+    pub async fn mark(&self, mark: Mark, deadline: Mono) -> Result<Done, Box<Problem>> {
+        self.router.lead(Command::Mark(mark), deadline).await?;
+        Ok(self.done())
+    }
+
+    /// Makes this node the first member of a group, and records the group's owner. A group of one
+    /// is formed immediately. A retry resumes an interrupted call.
+    pub async fn bootstrap(&self, call: &Bootstrap, deadline: Mono) -> Result<Done, Box<Problem>> {
+        self.consensus.bootstrap(call).await?;
+        let mut leadership = self.consensus.leadership();
+        let elected = leadership.wait_for(Option::is_some);
+        if !matches!(self.env.until(deadline, elected).await, Some(Ok(_))) {
+            return Err(Box::new(unknown()));
+        }
+        self.act_for(&call.fence, deadline).await?;
+        match call.size {
+            0 | 1 => self.mark(Mark::Formed, deadline).await,
+            _ => Ok(self.done()),
+        }
+    }
+
+    /// The response with the current configuration.
+    pub fn done(&self) -> Done {
+        let configuration = self.consensus.summary().configuration;
+        Done {
+            configuration: configuration.map(|c| c.version),
+        }
+    }
+
+    /// Looks up an idempotency key on the leader, with a fresh read.
+    pub async fn receipt(
+        &self,
+        scope: &Scope,
+        key: &IdempotencyKey,
+        deadline: Mono,
+    ) -> Result<Found, Box<Problem>> {
+        // Check the sequencer first: a call that finishes in between is in the view taken
+        // afterwards.
+        let writer = self.router.writer();
+        if writer.in_flight(scope.record_key(key)).await {
+            return Ok(Found::InFlight);
+        }
+        let partition = crate::partition::parse(&scope.partition)?;
+        let view = self
+            .reader
+            .view_of(&partition, ReadClass::Fresh, deadline)
+            .await?;
+        match receipt::find(&*view, scope, key) {
+            Ok(Some(receipt)) => Ok(Found::Stored(Box::new(receipt))),
+            Ok(None) => Ok(Found::Nothing),
+            Err(error) => {
+                self.env.tasks.fail(Fatal::new(error.to_string()));
+                Err(Box::new(unknown()))
+            }
+        }
+    }
+
+    /// Runs a command on this leader, enabling [`Command::feature_level`] first if necessary.
+    pub async fn lead_gated(&self, work: Command, deadline: Mono) -> Result<Reply, Box<Problem>> {
+        match self.router.lead(work.clone(), deadline).await {
+            Err(problem) if problem.code == admin::code::UPGRADE_REQUIRED => {
+                let level = work.feature_level();
+                self.consensus.raise_feature_level(level).await?;
+                self.mark(Mark::FeatureLevel(level), deadline).await?;
+                self.router.lead(work, deadline).await
+            }
+            outcome => outcome,
+        }
+    }
+}
+
+/// The status of an idempotency key.
+#[derive(Debug, Clone, PartialEq)]
+pub enum Found {
+    /// The call's stored outcome.
+    Stored(Box<Receipt>),
+    /// The call is in progress.
+    InFlight,
+    /// The key is unknown.
+    Nothing,
+}

@@ -5,7 +5,6 @@
 mod access;
 mod admin;
 mod args;
-pub mod auth;
 mod backup;
 mod batch;
 mod body;
@@ -44,19 +43,19 @@ use std::{
     time::Duration,
 };
 
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use axum::Router;
 use flower_api::{report::Identity, wire::Problem};
 use http::{HeaderMap, request::Parts};
 use rand::{RngCore, rngs::StdRng};
 
-use auth::{Api, Subject, Tokens};
-
 use crate::{
+    config::ServeSettings,
     consensus::Copied,
     env::{Env, Fatal, Mono},
-    group::service::{ServeSettings, Service},
     metrics::Metrics,
+    service::{Components, Service},
+    users::tokens::{Api, Subject, Tokens},
 };
 
 pub use health::{Lag, Verdict};
@@ -83,8 +82,6 @@ struct Inner {
     metrics: Arc<Metrics>,
     settings: ServeSettings,
     stage: ArcSwap<Stage>,
-    /// The service of `Stage::Running`, which is too large to clone for every call.
-    service: ArcSwapOption<Service>,
     copied: OnceLock<Arc<Copied>>,
     verdict: ArcSwap<Verdict>,
     lag_seconds: parking_lot::Mutex<Option<f64>>,
@@ -112,7 +109,6 @@ impl Front {
             metrics,
             settings,
             stage: ArcSwap::from_pointee(Stage::Opening),
-            service: ArcSwapOption::empty(),
             copied: OnceLock::new(),
             verdict: ArcSwap::from_pointee(Verdict::NotReady("opening its data".into())),
             lag_seconds: parking_lot::Mutex::new(None),
@@ -185,8 +181,8 @@ impl Front {
 
     /// Starts serving, once the data is open.
     pub fn run(&self, service: Service) {
-        service.groups.tokens.get_or_init(|| self.0.tokens.clone());
-        self.0.service.store(Some(Arc::new(service.clone())));
+        let groups = &service.components.cluster.groups;
+        groups.tokens.get_or_init(|| self.0.tokens.clone());
         self.0
             .stage
             .store(Arc::new(Stage::Running(Box::new(service))));
@@ -194,7 +190,6 @@ impl Front {
 
     /// Reports from now on that the data is unreadable.
     pub fn break_down(&self, identity: Identity) {
-        self.0.service.store(None);
         self.0
             .stage
             .store(Arc::new(Stage::Broken(Box::new(identity))));
@@ -207,10 +202,10 @@ impl Front {
         if *stopped {
             return;
         }
-        if let Some(service) = self.running() {
+        if let Some(node) = self.running() {
             // If all nodes are stopping, no successor will archive the last writes.
-            service.backups.flush().await;
-            match service.consensus.hand_over().await {
+            node.backups.flush().await;
+            match node.group.consensus.hand_over().await {
                 Ok(Some(member)) => info!(%member, "leadership transferred"),
                 Ok(None) => {}
                 // The others will elect a leader anyway, only more slowly.
@@ -225,24 +220,24 @@ impl Front {
 
     /// Stops accepting connections and drains the open ones, for at most `limit`.
     pub async fn close(&self, limit: Duration) {
-        if let Some(service) = self.running() {
+        if let Some(node) = self.running() {
             // An open stream would keep its connection.
-            service.watches.end();
+            node.watches.end();
         }
         self.0.connections.close(&self.0.env, limit).await;
     }
 
-    fn running(&self) -> Option<Service> {
+    fn running(&self) -> Option<Arc<Components>> {
         match &**self.0.stage.load() {
-            Stage::Running(service) => Some((**service).clone()),
+            Stage::Running(service) => Some(service.components.clone()),
             _ => None,
         }
     }
 
-    /// The service, or why there is none.
-    fn service(&self) -> Result<Service, Box<Problem>> {
+    /// The running node's components, or why there are none.
+    fn node(&self) -> Result<Arc<Components>, Box<Problem>> {
         match &**self.0.stage.load() {
-            Stage::Running(service) => Ok((**service).clone()),
+            Stage::Running(service) => Ok(service.components.clone()),
             Stage::Opening => Err(problem::not_ready(
                 "this node is opening its data; retry shortly or use another node",
             )),

@@ -17,5 +17,6 @@ pub mod metrics;
 pub mod net;
 pub mod partition;
 pub mod server;
+pub mod service;
 pub mod users;
 pub mod workers;

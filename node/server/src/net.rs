@@ -4,4 +4,3 @@ pub mod dial;
 pub mod forward;
 pub(crate) mod scoped;
 pub mod share;
-pub mod tls;

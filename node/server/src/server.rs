@@ -1,5 +1,4 @@
 //! The node process: startup, shutdown and logging.
 
-pub mod lifecycle;
 pub mod logging;
 pub mod run;

@@ -13,16 +13,14 @@ use flower_api::sizing::Workload;
 use flower_api::{GroupId, MemberId};
 use flower_engine::Limits;
 use flower_server::{
-    consensus::{Consensus, ConsensusSettings, Timing},
+    config::ServeSettings,
+    consensus::{Consensus, ConsensusSettings, Timing, node::NodeSettings},
     env::{Env, Fatal, SeedTree},
-    group::service::{ServeSettings, Service},
     host::{Host, footprint::Meter},
-    http::auth::Tokens,
     metrics::Metrics,
-    server::{
-        lifecycle::NodeSettings,
-        run::{Parts, Running},
-    },
+    server::run::{Parts, Running},
+    service::Service,
+    users::tokens::Tokens,
 };
 use flower_store::{DirSettings, SimDisk};
 use tokio::sync::mpsc;

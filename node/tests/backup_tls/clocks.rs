@@ -15,10 +15,9 @@ use flower_api::{
     report::Role,
 };
 use flower_server::{
-    backup::BackupSettings,
+    config::{BackupSettings, ServeSettings},
     env::{Clock, Env, Fut, Mono, RealClock},
-    group::service::ServeSettings,
-    http::auth::Tokens,
+    users::tokens::Tokens,
 };
 use flower_store::RealDisk;
 use serde_json::{Value, json};

@@ -4,7 +4,7 @@
 use std::{net::SocketAddr, sync::mpsc, time::Duration};
 
 use flower_engine::Limits;
-use flower_server::{group::service::ServeSettings, workers::Purpose};
+use flower_server::{config::ServeSettings, workers::Purpose};
 use http::StatusCode;
 use tokio::{io::AsyncWriteExt, net::TcpStream, sync::oneshot};
 

@@ -18,7 +18,7 @@ use std::{
     time::Duration,
 };
 
-use flower_server::group::service::ServeSettings;
+use flower_server::config::ServeSettings;
 use flower_store::fuzz::Dice;
 use serde_json::json;
 use tokio::{

@@ -7,7 +7,10 @@ use flower_api::{
     admin::{Bootstrap, path},
     backup::{BackupStatus, Store},
 };
-use flower_server::{backup::BackupSettings, group::service::ServeSettings, http::auth::Tokens};
+use flower_server::{
+    config::{BackupSettings, ServeSettings},
+    users::tokens::Tokens,
+};
 use serde_json::{Value, json};
 
 use super::{

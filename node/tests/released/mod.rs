@@ -15,7 +15,7 @@ use std::{
 
 use flower_server::{
     env::{Clock, Env, Fut, Mono, RealClock},
-    http::auth::Tokens,
+    users::tokens::Tokens,
 };
 use flower_store::RealDisk;
 use serde_json::Value;

@@ -4,7 +4,7 @@ use flower_api::{
     MemberId,
     admin::{AddLearner, OfMember, path},
 };
-use flower_server::group::service::ServeSettings;
+use flower_server::config::ServeSettings;
 
 use super::{TestNode, no_fence, until};
 

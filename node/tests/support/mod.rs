@@ -14,16 +14,13 @@ use flower_api::{
     wire::Problem,
 };
 use flower_server::{
-    consensus::{ConsensusSettings, FixedSecrets, Timing},
+    config::ServeSettings,
+    consensus::{ConsensusSettings, FixedSecrets, Timing, node::NodeSettings},
     env::Env,
-    group::service::ServeSettings,
     host::{Host, footprint::Meter},
-    http::auth::Tokens,
     metrics::Metrics,
-    server::{
-        lifecycle::NodeSettings,
-        run::{Parts, Running},
-    },
+    server::run::{Parts, Running},
+    users::tokens::Tokens,
 };
 use flower_store::{DirSettings, RealDisk};
 use http::{HeaderMap, Method, Request, StatusCode, request::Builder};

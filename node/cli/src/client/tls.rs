@@ -8,11 +8,11 @@ use std::{
 };
 
 use flower_server::{
-    env::Fut,
-    net::{
-        dial::Dialed,
+    env::{
+        Fut,
         tls::{self, files},
     },
+    net::dial::Dialed,
 };
 use http::Uri;
 use hyper_util::{client::legacy::connect::HttpConnector, rt::TokioIo};

@@ -11,14 +11,13 @@ use std::{
 };
 
 use flower_server::{
-    consensus::ConsensusSettings,
-    env::{Env, Fatal},
-    group::service::ServeSettings,
-    http::auth::Tokens,
+    config::ServeSettings,
+    consensus::{ConsensusSettings, node::NodeSettings},
+    env::{Env, Fatal, tls::Tls},
     info,
     metrics::Metrics,
-    net::tls::Tls,
-    server::{lifecycle::NodeSettings, run::Parts},
+    server::run::Parts,
+    users::tokens::Tokens,
     warn,
 };
 use flower_store::{DirSettings, RealDisk};

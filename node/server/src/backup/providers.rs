@@ -10,7 +10,7 @@ use object_store::{
     gcp::GoogleCloudStorageBuilder,
 };
 
-use crate::{host::text, net::tls::files};
+use crate::{env::tls::files, host::text};
 
 fn read(store: &Store, name: &str) -> Result<Option<Vec<u8>>> {
     let Some(dir) = &store.credentials_dir else {

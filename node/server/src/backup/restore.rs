@@ -1,6 +1,6 @@
 //! Restores a group on a running, empty node, in place of a bootstrap.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use flower_api::{
@@ -13,11 +13,11 @@ use flower_engine::partition::catalog::{CONFIG, Config};
 use flower_store::Verified;
 use tokio::sync::OwnedMutexGuard;
 
-use super::{catalog, download::Guarded, job::Tracker, plan::Plan, store::Folder};
+use super::{Backups, catalog, download::Guarded, job::Tracker, plan::Plan, store::Folder};
 use crate::{
     consensus::{Consensus, Detached, Founder},
     env::{Env, LaneId},
-    group::service::Service,
+    group::Group,
 };
 
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -31,22 +31,27 @@ pub(crate) enum Mode {
     Rejoin,
 }
 
-impl Service {
+impl Backups {
     /// Starts or polls a restore.
-    pub(crate) fn restore(&self, call: Restore, mode: Mode) -> Result<Job, Problem> {
+    pub(crate) fn restore(
+        self: &Arc<Self>,
+        group: &Arc<Group>,
+        call: Restore,
+        mode: Mode,
+    ) -> Result<Job, Problem> {
         let refused = |code, why: String| Err(Problem::new(409, code, "Restore refused", why));
-        let me = self.consensus.me();
+        let me = group.consensus.me();
         if (call.bootstrap.member, call.bootstrap.group) != (me.member, me.group) {
             let why = format!("this node is member {} of group {}", me.member, me.group);
             return refused(code::WRONG_MEMBER, why);
         }
-        let mut current = self.backups.restore.lock();
+        let mut current = self.restore.lock();
         if let Some((earlier, job)) = &mut *current {
             // The fence and size change with the FlowerCluster, but the restore stays the same.
             earlier.bootstrap.fence = call.bootstrap.fence.clone();
             earlier.bootstrap.size = call.bootstrap.size;
             if *earlier == call {
-                if let Some(job) = job.poll(self.env.clock.mono()) {
+                if let Some(job) = job.poll(group.env.clock.mono()) {
                     return Ok(job);
                 }
             } else if job.is_running() {
@@ -58,12 +63,13 @@ impl Service {
             let why = format!("this node belongs to cluster {cluster}; restore to an empty node");
             return refused(code::ALREADY_INITIALIZED, why);
         }
-        let (service, job) = (self.clone(), Tracker::default());
+        let (backups, job) = (self.clone(), Tracker::default());
         *current = Some((call.clone(), job.clone()));
-        self.env.tasks.spawn_brief("restore", async move {
+        let (tasks, group) = (&group.env.tasks, group.clone());
+        tasks.spawn_brief("restore", async move {
             let result = tokio::select! {
-                result = service.run_restore(&call, mode, &job) => result,
-                () = service.env.tasks.stopping() => return,
+                result = backups.run_restore(&group, &call, mode, &job) => result,
+                () = group.env.tasks.stopping() => return,
             };
             match &result {
                 Ok(()) => info!("restored the group from a backup"),
@@ -74,8 +80,14 @@ impl Service {
         Ok(Job::default())
     }
 
-    async fn run_restore(&self, call: &Restore, mode: Mode, job: &Tracker) -> Result<()> {
-        let (env, consensus) = (&self.env, &self.consensus);
+    async fn run_restore(
+        &self,
+        group: &Group,
+        call: &Restore,
+        mode: Mode,
+        job: &Tracker,
+    ) -> Result<()> {
+        let (env, consensus) = (&group.env, &group.consensus);
         // After a crash between installing and bootstrapping, only the latter remains.
         if consensus.view().installed().is_none() {
             let mut plan = plan(env, call, mode).await?;
@@ -102,13 +114,12 @@ impl Service {
             job.update(|job| job.restored = Some(restored));
         }
         let latest = self
-            .backups
             .restore
             .lock()
             .as_ref()
             .map(|(call, _)| call.bootstrap.clone());
         let bootstrap = latest.as_ref().unwrap_or(&call.bootstrap);
-        let done = self
+        let done = group
             .bootstrap(bootstrap, env.clock.mono() + BOOTSTRAP_TIMEOUT)
             .await;
         done.map(drop).map_err(|problem| anyhow!("{problem}"))

@@ -4,8 +4,8 @@ use super::{
     catalog::Catalog,
     clock::TOLERANCE_MS,
     format::{Manifest, Pair},
-    settings::Schedule,
 };
+use crate::config::Schedule;
 
 /// How late a scheduled snapshot may be before the time in between stops counting.
 const LATE_MS: u64 = 3_600_000;

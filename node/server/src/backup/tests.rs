@@ -9,12 +9,12 @@ use flower_api::{
 use flower_store::fuzz::{Depth, another_leaf, fuzz, json_depth};
 
 use super::{
-    Schedule,
     catalog::{Catalog, chain},
     clock::{Bound, ClockRecord},
     format::{self, ChunkWriter, Head, Manifest, Pair, Point, Run},
     store::Folder,
 };
+use crate::config::Schedule;
 
 fn point(index: u64) -> Point {
     Point {

@@ -7,9 +7,9 @@ use flower_api::{
     sizing::{self, CachePolicy, MemoryPlan, Workload},
 };
 
+use super::Monitor;
 use crate::{
     config::Config,
-    group::service::Service,
     host::{
         Host,
         cgroup::{Cgroup, cpu_limit, memory_limit},
@@ -89,11 +89,11 @@ impl Policy {
 }
 
 /// Keeps the caches within the memory limit. Returns when that takes a restart.
-pub async fn follow(service: &Service, host: &Host, policy: Policy) {
+pub(crate) async fn follow(monitor: &Monitor, host: &Host, policy: Policy) {
     let mut rejected = None;
     let mut cgroup: Option<Cgroup> = None;
     for poll in (0..POLLS_PER_SCAN).cycle() {
-        service.env.tick(POLL_EVERY).await;
+        monitor.group.env.tick(POLL_EVERY).await;
         let unchanged = |known: &Cgroup| known.current_limit_bytes(host) == known.limit_bytes();
         if poll > 0 && cgroup.as_ref().is_none_or(unchanged) {
             continue;
@@ -101,20 +101,20 @@ pub async fn follow(service: &Service, host: &Host, policy: Policy) {
         cgroup = Cgroup::find(host);
         // Without a readable cgroup, keep the plan rather than assume the host's memory.
         let measured = || Some(memory_limit(host, Some(cgroup.as_ref()?))?.0);
-        let running = service.sizing.lock().plan;
+        let running = monitor.plan();
         let Some((limit, running)) = policy.memory_limit_bytes.or_else(measured).zip(running)
         else {
             continue;
         };
         let cpus = cpu_limit(host);
-        service.sizing.lock().target_workers = policy.workload(limit, cpus).workers;
+        monitor.sizing.lock().target_workers = policy.workload(limit, cpus).workers;
         if limit == running.limit_bytes || rejected == Some(limit) {
             continue;
         }
         let limit_mib = limit / MIB;
         match policy.resize(&running, limit, cpus) {
             Resize::InPlace(plan) => {
-                service.resize(plan).await;
+                monitor.resize(plan).await;
                 info!(limit_mib, "resized the caches for a new memory limit");
             }
             Resize::Restart => {

@@ -4,45 +4,41 @@ use std::time::Duration;
 
 use flower_api::{
     GroupId, PartitionId, Revision,
-    partitions::{
-        Create, Delete, Move, PartitionInfo, PartitionList, PartitionState, Placement, code,
-    },
+    partitions::{Create, Delete, Move, PartitionInfo, PartitionList, Placement, code},
     wire::{self, Problem},
 };
-use flower_engine::{
-    View, ViewError, deploy,
-    partition::{
-        Change, Command, Partition,
-        catalog::{List, Reservation, State, Tenancy},
-    },
+use flower_engine::partition::{
+    Change, Command, Partition,
+    catalog::{Reservation, State, Tenancy},
 };
 use futures::future::join_all;
 
 use super::{
-    Result,
+    Coordinator, Result,
     locate::{Inspection, SURVEY, Survey},
     rpc::{Request, conflict},
+    status::Page,
 };
-use crate::{
-    env::Mono,
-    group::{deploy::builds, service::Service},
-};
+use crate::{env::Mono, group::Group};
 
-const LIST_PAGE: usize = 500;
 /// How long a request waits for a move before it reports that the move continues.
 const MOVE_WAIT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Partitions, and the name to continue after.
-type Page = (Vec<PartitionInfo>, Option<String>);
+/// Decides which group holds each partition.
+pub(crate) struct Placements<'a> {
+    pub(super) group: &'a Group,
+    pub(super) cluster: &'a Coordinator,
+}
 
-impl Service {
-    pub(crate) async fn create_partition(&self, call: Create, deadline: Mono) -> Result<Placement> {
+impl Placements<'_> {
+    pub(crate) async fn create(&self, call: Create, deadline: Mono) -> Result<Placement> {
         let partition = named(&call.name)?;
         call.group
             .map(|group| self.check_group(group))
             .transpose()?;
         let survey = self
+            .cluster
             .survey(&Request::Inspect(partition.clone()), deadline)
             .await?;
         let (group, changed) = match survey.holder(&partition) {
@@ -59,7 +55,9 @@ impl Service {
                         deploy: !call.for_import,
                     },
                 );
-                self.run_in(reserved.group, create, deadline).await?;
+                self.cluster
+                    .run_in(reserved.group, create, deadline)
+                    .await?;
                 (reserved.group, true)
             }
             Err(problem) => return Err(problem),
@@ -80,7 +78,7 @@ impl Service {
         survey: &Survey,
         deadline: Mono,
     ) -> Result<Reservation> {
-        let root = self.root_group()?;
+        let root = self.cluster.root_group()?;
         let emptiest = survey
             .responses
             .iter()
@@ -92,7 +90,8 @@ impl Service {
             .all(|(responded, _)| *responded != group)
         {
             // Fail before the name is tied to a group that is down.
-            self.ask::<Inspection>(group, &Request::Inspect(partition.clone()), deadline)
+            self.cluster
+                .ask::<Inspection>(group, &Request::Inspect(partition.clone()), deadline)
                 .await?;
         }
         let (epoch, above) = survey.newest().map_or((0, Revision(0)), |(_, deleted)| {
@@ -103,15 +102,17 @@ impl Service {
             group,
             above,
         };
-        self.run_in(root, Command::Reserve(partition.clone(), wanted), deadline)
+        self.cluster
+            .run_in(root, Command::Reserve(partition.clone(), wanted), deadline)
             .await?;
         let stored: Inspection = self
+            .cluster
             .ask(root, &Request::Inspect(partition.clone()), deadline)
             .await?;
         stored.reservation.ok_or_else(|| partition.unknown())
     }
 
-    pub(crate) async fn delete_partition(&self, call: Delete, deadline: Mono) -> Result<Placement> {
+    pub(crate) async fn delete(&self, call: Delete, deadline: Mono) -> Result<Placement> {
         let partition = named(&call.name)?;
         if call.confirm != call.name {
             return Err(invalid(format!(
@@ -119,30 +120,32 @@ impl Service {
             )));
         }
         let survey = self
+            .cluster
             .survey(&Request::Inspect(partition.clone()), deadline)
             .await?;
         let (group, tenancy) = survey.holder(&partition)?;
-        self.run_in(
-            group,
-            Command::Change(partition.clone(), tenancy.epoch, Change::Delete),
-            deadline,
-        )
-        .await?;
+        self.cluster
+            .run_in(
+                group,
+                Command::Change(partition.clone(), tenancy.epoch, Change::Delete),
+                deadline,
+            )
+            .await?;
         info!(%partition, %group, "partition deleted");
         Ok(placement(partition, group, true))
     }
 
-    pub(crate) async fn move_partition(&self, call: Move, deadline: Mono) -> Result<Placement> {
+    pub(crate) async fn relocate(&self, call: Move, deadline: Mono) -> Result<Placement> {
         let (partition, to) = (named(&call.name)?, call.group);
         self.check_group(to)?;
         let inspect = Request::Inspect(partition.clone());
-        let survey = self.survey(&inspect, deadline).await?;
+        let survey = self.cluster.survey(&inspect, deadline).await?;
         let (from, tenancy) = survey.holder(&partition)?;
         match tenancy.state.destination() {
             None if from == to => return Ok(placement(partition, to, false)),
             None => {
                 let start = Command::Change(partition.clone(), tenancy.epoch, Change::Move(to));
-                self.run_in(from, start, deadline).await?;
+                self.cluster.run_in(from, start, deadline).await?;
             }
             Some(other) if other != to => {
                 return Err(conflict(format!(
@@ -151,10 +154,10 @@ impl Service {
             }
             Some(_) => {}
         }
-        let until = deadline.min(self.env.clock.mono() + MOVE_WAIT);
-        while self.env.clock.mono() + POLL < until {
-            self.env.sleep(POLL).await;
-            let source: Inspection = self.ask(from, &inspect, deadline).await?;
+        let until = deadline.min(self.group.now() + MOVE_WAIT);
+        while self.group.now() + POLL < until {
+            self.group.env.sleep(POLL).await;
+            let source: Inspection = self.cluster.ask(from, &inspect, deadline).await?;
             match source.tenancy.map(|tenancy| tenancy.state) {
                 Some(State::Elsewhere) => return Ok(placement(partition, to, true)),
                 Some(State::Active(Some(why))) => {
@@ -181,6 +184,7 @@ impl Service {
         deadline: Mono,
     ) -> Box<Problem> {
         let found = self
+            .cluster
             .ask::<Inspection>(to, &Request::Inspect(partition.clone()), deadline)
             .await;
         let mut problem = partition.moving();
@@ -196,7 +200,7 @@ impl Service {
     }
 
     fn check_group(&self, group: GroupId) -> Result<()> {
-        let all = self.all_groups()?;
+        let all = self.cluster.all_groups()?;
         let names: Vec<_> = all.iter().map(ToString::to_string).collect();
         match all.contains(&group) {
             true => Ok(()),
@@ -207,8 +211,8 @@ impl Service {
         }
     }
 
-    pub(crate) async fn list_partitions(&self) -> Result<PartitionList> {
-        let groups = self.all_groups()?;
+    pub(crate) async fn list(&self) -> Result<PartitionList> {
+        let groups = self.cluster.all_groups()?;
         let responses = join_all(groups.iter().map(|group| self.list_group(*group))).await;
         let mut list = PartitionList::default();
         for (group, response) in groups.into_iter().zip(responses) {
@@ -226,56 +230,14 @@ impl Service {
         let (mut all, mut next) = (Vec::new(), Some(String::new()));
         while let Some(after) = next {
             let page: Page = self
-                .ask(group, &Request::List(after), self.env.clock.mono() + SURVEY)
+                .cluster
+                .ask(group, &Request::List(after), self.group.now() + SURVEY)
                 .await?;
             all.extend(page.0);
             next = page.1;
         }
         Ok(all)
     }
-
-    pub(super) fn list_page(&self, view: &dyn View, after: &str) -> Result<Page> {
-        let tenancies = self.stored(List::Tenancies.page::<Tenancy>(view, after, LIST_PAGE))?;
-        let next = tenancies
-            .get(LIST_PAGE - 1)
-            .map(|(last, _)| last.to_string());
-        let root = (after.is_empty() && self.serves(&Partition::ROOT)?)
-            .then_some((Partition::ROOT, State::Active(None)));
-        let mut page = Vec::new();
-        for (partition, state) in root
-            .into_iter()
-            .chain(tenancies.into_iter().map(|(p, tenancy)| (p, tenancy.state)))
-        {
-            page.extend(self.stored(describe(view, self.group(), partition, &state))?);
-        }
-        Ok((page, next))
-    }
-}
-
-fn describe(
-    view: &dyn View,
-    group: GroupId,
-    partition: Partition,
-    state: &State,
-) -> std::result::Result<Option<PartitionInfo>, ViewError> {
-    let state = match state {
-        State::Active(_) => PartitionState::Active,
-        State::Outgoing(_) => PartitionState::Outgoing,
-        State::Frozen(_) | State::Committed(..) => PartitionState::Frozen,
-        State::Incoming(_) => PartitionState::Incoming,
-        _ if List::Unpurged.get::<()>(view, &partition)?.is_some() => PartitionState::Removing,
-        State::Elsewhere | State::Deleted => return Ok(None),
-    };
-    let view = partition.within(view);
-    let (build, failed_build) = builds(&view)?;
-    Ok(Some(PartitionInfo {
-        name: PartitionId(partition.into()),
-        group,
-        state,
-        deployment: deploy::active(&view)?.map(|(hash, ..)| hash),
-        build,
-        failed_build,
-    }))
 }
 
 fn named(name: &str) -> Result<Partition> {

@@ -14,8 +14,8 @@ use flower_engine::partition::{self, Command, Partition, catalog::List};
 use futures::future::join_all;
 use parking_lot::Mutex;
 
-use super::Result;
-use crate::{env::Fatal, group::service::Service};
+use super::{Coordinator, Result, mover};
+use crate::env::Fatal;
 
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 const RETRY: Duration = Duration::from_millis(500);
@@ -23,35 +23,36 @@ const RETRY: Duration = Duration::from_millis(500);
 const MAX_BATCH: usize = 64;
 const SLOW_STEP: Duration = Duration::from_millis(100);
 
-impl Service {
-    pub(crate) async fn lead_partitions(self) -> std::result::Result<(), Fatal> {
-        let mut leadership = self.consensus.leadership();
+impl Coordinator {
+    pub(crate) async fn lead_partitions(self: Arc<Self>) -> std::result::Result<(), Fatal> {
+        let mut leadership = self.group.consensus.leadership();
         loop {
             let leads = leadership.borrow_and_update().is_some();
             let (batch, versions) = (AtomicUsize::new(1), Mutex::default());
             tokio::select! {
                 biased;
-                () = self.env.tasks.stopping() => return Ok(()),
+                () = self.group.env.tasks.stopping() => return Ok(()),
                 Ok(()) = leadership.changed() => {}
                 () = self.repeat("maintain partitions", || self.maintain(&batch)), if leads => {}
                 () = self.repeat("update a group", || self.distribute(&versions)), if leads => {}
-                () = self.repeat("move a partition", || self.run_moves()), if leads => {}
-                () = self.repeat("discard a partial copy", || self.discard_copies()), if leads => {}
+                () = self.repeat("move a partition", || mover::run_moves(&self)), if leads => {}
+                () = self.repeat("discard a partial copy", || mover::discard_copies(&self)), if leads => {}
             }
         }
     }
 
     /// Runs `step` after every change to deployments or partitions, including its own.
     async fn repeat<F: Future<Output = Result<()>>>(&self, task: &str, step: impl Fn() -> F) {
-        let (mut changes, mut failing) = (self.consensus.deployments(), false);
+        let (mut changes, mut failing) = (self.group.consensus.deployments(), false);
         loop {
             let index = *changes.borrow_and_update();
             if !self
+                .group
                 .consensus
-                .wait_applied(index, self.env.clock.mono() + STEP_LIMIT)
+                .wait_applied(index, self.group.now() + STEP_LIMIT)
                 .await
             {
-                self.env.sleep(RETRY).await;
+                self.group.env.sleep(RETRY).await;
                 continue;
             }
             let result = step().await;
@@ -60,7 +61,7 @@ impl Service {
             }
             failing = result.is_err();
             if failing || changes.changed().await.is_err() {
-                self.env.sleep(RETRY).await;
+                self.group.env.sleep(RETRY).await;
             }
         }
     }
@@ -69,16 +70,17 @@ impl Service {
         let Some(config) = self.config()? else {
             return Ok(());
         };
-        let view = self.consensus.view();
+        let view = self.group.consensus.view();
         let any = |list: List| {
-            self.stored(list.first(&*view, 1))
+            self.group
+                .stored(list.first(&*view, 1))
                 .map(|found| !found.is_empty())
         };
         if any(List::Backfilling)? {
-            self.builder.wake();
+            self.group.builder.wake();
         }
         let size = batch.swap(1, Ordering::Relaxed);
-        let command = if self.stored(partition::is_outdated(&*view, &config))? {
+        let command = if self.group.stored(partition::is_outdated(&*view, &config))? {
             Command::RollOut { again: false }
         } else if any(List::Outdated)? || any(List::Unpurged)? || any(List::Unswept)? {
             Command::Maintain(size)
@@ -86,10 +88,10 @@ impl Service {
             return Ok(());
         };
         drop(view);
-        let started = self.env.clock.mono();
+        let started = self.group.now();
         self.run_here(Arc::new(command), started + STEP_LIMIT)
             .await?;
-        if self.env.clock.mono() - started < SLOW_STEP {
+        if self.group.now() - started < SLOW_STEP {
             batch.store(MAX_BATCH.min(2 * size), Ordering::Relaxed);
         }
         Ok(())
@@ -102,7 +104,8 @@ impl Service {
         };
         let update = |group| async move {
             if versions.lock().get(&group) != Some(&config.version) {
-                self.configure(group, self.env.clock.mono() + STEP_LIMIT)
+                self.registrar()
+                    .configure(group, self.group.now() + STEP_LIMIT)
                     .await?;
                 versions.lock().insert(group, config.version);
             }

@@ -1,7 +1,5 @@
 //! The addresses of the other groups, and connections to them.
 
-mod registration;
-
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock, atomic::AtomicU64},
@@ -23,13 +21,12 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::Result;
-pub(crate) use super::restored::Loss;
 use crate::{
     consensus::Consensus,
     env::Env,
-    http::auth::Tokens,
     net::{dial::Dialer, forward::Forwarder},
     partition::read::shared::evaluation::unreadable,
+    users::tokens::Tokens,
 };
 
 /// Cached routes; the cache is cleared when it is full.

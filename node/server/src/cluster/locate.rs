@@ -13,8 +13,8 @@ use flower_engine::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use serde::{Deserialize, Serialize};
 
-use super::{Result, groups::unavailable, rpc::Request};
-use crate::{env::Mono, group::service::Service};
+use super::{Coordinator, Result, groups::unavailable, rpc::Request};
+use crate::env::Mono;
 
 /// How long to wait for one group when asking all of them. An election fits.
 pub(super) const SURVEY: Duration = Duration::from_secs(4);
@@ -87,36 +87,32 @@ impl Survey {
     }
 }
 
-impl Service {
-    pub(crate) fn group(&self) -> GroupId {
-        self.consensus.me().group
-    }
-
+impl Coordinator {
     /// The group that holds `_`: group 0, unless this one runs on its own.
     pub(crate) fn root_group(&self) -> Result<GroupId> {
-        let alone = self.group().0 != 0
-            && !self.settings.join_cluster
+        let alone = self.group.id().0 != 0
+            && !self.group.settings.join_cluster
             && !self.groups.is_stranded()
             && self.groups.addresses()?.is_empty();
-        Ok(if alone { self.group() } else { GroupId(0) })
+        Ok(if alone { self.group.id() } else { GroupId(0) })
     }
 
     /// Whether this node cannot route yet.
     pub(crate) fn awaits_addresses(&self) -> bool {
-        self.root_group() != Ok(self.group())
+        self.root_group() != Ok(self.group.id())
             && self.groups.addresses().is_ok_and(|all| all.is_empty())
     }
 
     pub(super) fn all_groups(&self) -> Result<Vec<GroupId>> {
-        self.takes_part()?;
+        self.group.takes_part()?;
         if self.awaits_addresses() || self.groups.is_stranded() {
             return Err(unavailable(
-                self.group(),
+                self.group.id(),
                 "the cluster's groups have not been registered yet",
             ));
         }
         Ok(match &*self.groups.addresses()? {
-            [] => vec![self.group()],
+            [] => vec![self.group.id()],
             all => all.iter().map(|one| one.group).collect(),
         })
     }
@@ -124,23 +120,25 @@ impl Service {
     /// Whether this group serves the partition, as far as this node has applied the log.
     pub(crate) fn serves(&self, partition: &Partition) -> Result<bool> {
         if partition.is_root() {
-            return Ok(self.root_group()? == self.group());
+            return Ok(self.root_group()? == self.group.id());
         }
-        let tenancy = self.stored(partition.tenancy(&*self.consensus.view()))?;
+        let tenancy = self
+            .group
+            .stored(partition.tenancy(&*self.group.consensus.view()))?;
         Ok(tenancy.is_some_and(|tenancy| tenancy.state.serves()) && !self.groups.is_rejoining())
     }
 
     pub(super) fn inspect(&self, view: &dyn View, partition: &Partition) -> Result<Inspection> {
         Ok(Inspection {
-            tenancy: self.stored(partition.tenancy(view))?,
-            reservation: self.stored(List::Reservations.get(view, partition))?,
-            partitions: self.stored(catalog::count(view))?,
+            tenancy: self.group.stored(partition.tenancy(view))?,
+            reservation: self.group.stored(List::Reservations.get(view, partition))?,
+            partitions: self.group.stored(catalog::count(view))?,
         })
     }
 
     /// Asks all groups, but stops at the first that serves the partition.
     pub(super) async fn survey(&self, request: &Request, deadline: Mono) -> Result<Survey> {
-        let deadline = deadline.min(self.env.clock.mono() + SURVEY);
+        let deadline = deadline.min(self.group.now() + SURVEY);
         let ask = |group| async move {
             (
                 group,
@@ -174,7 +172,7 @@ impl Service {
         let (group, _) = survey.holder(partition)?;
         self.groups.set_route(
             partition,
-            Some(group).filter(|group| *group != self.group()),
+            Some(group).filter(|group| *group != self.group.id()),
         );
         Ok(group)
     }

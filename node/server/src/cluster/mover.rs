@@ -12,10 +12,9 @@ use flower_engine::partition::{
     catalog::{List, State, Tenancy},
 };
 
-use super::{Result, rpc::conflict};
+use super::{Coordinator, Result, rpc::conflict};
 use crate::{
     env::Mono,
-    group::service::Service,
     partition::write::tracker::{Keys, Tracking},
 };
 
@@ -29,97 +28,106 @@ const FINAL_KEYS: usize = 512;
 const CATCH_UP_ROUNDS: usize = 8;
 
 struct Move<'a> {
-    service: &'a Service,
+    cluster: &'a Coordinator,
     partition: Partition,
     to: GroupId,
     epoch: u64,
     batches: u64,
 }
 
-impl Service {
-    pub(super) async fn run_moves(&self) -> Result<()> {
-        let leaving = self.stored(List::Leaving.first(&*self.consensus.view(), usize::MAX))?;
-        let mut result = Ok(());
-        for partition in leaving {
-            result = result.and(self.run_move(partition).await);
-        }
-        result
+pub(super) async fn run_moves(cluster: &Coordinator) -> Result<()> {
+    let leaving = cluster
+        .group
+        .stored(List::Leaving.first(&*cluster.group.consensus.view(), usize::MAX))?;
+    let mut result = Ok(());
+    for partition in leaving {
+        result = result.and(run_move(cluster, partition).await);
     }
+    result
+}
 
-    async fn run_move(&self, partition: Partition) -> Result<()> {
-        loop {
-            let tenancy = self.stored(partition.tenancy(&*self.consensus.view()))?;
-            let Some(Tenancy { epoch, state, .. }) = tenancy else {
-                return Ok(());
-            };
-            let Some(to) = state.destination() else {
-                return Ok(());
-            };
-            let mut this = Move {
-                service: self,
-                partition: partition.clone(),
+async fn run_move(cluster: &Coordinator, partition: Partition) -> Result<()> {
+    loop {
+        let tenancy = cluster
+            .group
+            .stored(partition.tenancy(&*cluster.group.consensus.view()))?;
+        let Some(Tenancy { epoch, state, .. }) = tenancy else {
+            return Ok(());
+        };
+        let Some(to) = state.destination() else {
+            return Ok(());
+        };
+        let mut this = Move {
+            cluster,
+            partition: partition.clone(),
+            to,
+            epoch,
+            batches: 0,
+        };
+        if let State::Committed(_, floor) = state {
+            match this.at_destination(epoch, Change::Activate(floor)).await {
+                Err(problem) if problem.code == code::MOVE_FAILED => {
+                    this.at_source(Change::Reopen).await?;
+                    continue;
+                }
+                result => result?,
+            }
+            this.at_source(Change::Finish).await?;
+            info!(%partition, group = %to, "partition moved");
+            return Ok(());
+        }
+        if let Err(problem) = this.copy().await {
+            // The sequencer rejects this if the move was committed after all.
+            this.at_source(Change::Abort(problem.detail.clone()))
+                .await?;
+            warn!(%partition, %problem, "partition move aborted");
+        }
+    }
+}
+
+/// Has the destinations of aborted moves drop what they received.
+pub(super) async fn discard_copies(cluster: &Coordinator) -> Result<()> {
+    let mut result = Ok(());
+    for to in (0..cluster.groups.addresses()?.len() as u32).map(GroupId) {
+        let abandoned = cluster.group.stored(List::Abandoned(to).page(
+            &*cluster.group.consensus.view(),
+            "",
+            1,
+        ))?;
+        for (partition, epoch) in abandoned {
+            let this = Move {
+                cluster,
+                partition,
                 to,
                 epoch,
                 batches: 0,
             };
-            if let State::Committed(_, floor) = state {
-                match this.at_destination(epoch, Change::Activate(floor)).await {
-                    Err(problem) if problem.code == code::MOVE_FAILED => {
-                        this.at_source(Change::Reopen).await?;
-                        continue;
-                    }
-                    result => result?,
-                }
-                this.at_source(Change::Finish).await?;
-                info!(%partition, group = %to, "partition moved");
-                return Ok(());
-            }
-            if let Err(problem) = this.copy().await {
-                // The sequencer rejects this if the move was committed after all.
-                this.at_source(Change::Abort(problem.detail.clone()))
-                    .await?;
-                warn!(%partition, %problem, "partition move aborted");
+            match this.at_destination(epoch, Change::Discard).await {
+                Ok(()) => this.at_source(Change::Discarded(to)).await?,
+                failed => result = failed,
             }
         }
     }
-
-    /// Has the destinations of aborted moves drop what they received.
-    pub(super) async fn discard_copies(&self) -> Result<()> {
-        let mut result = Ok(());
-        for to in (0..self.groups.addresses()?.len() as u32).map(GroupId) {
-            let abandoned =
-                self.stored(List::Abandoned(to).page(&*self.consensus.view(), "", 1))?;
-            for (partition, epoch) in abandoned {
-                let this = Move {
-                    service: self,
-                    partition,
-                    to,
-                    epoch,
-                    batches: 0,
-                };
-                match this.at_destination(epoch, Change::Discard).await {
-                    Ok(()) => this.at_source(Change::Discarded(to)).await?,
-                    failed => result = failed,
-                }
-            }
-        }
-        result
-    }
+    result
 }
 
 impl Move<'_> {
     /// Copies the partition and commits the move.
     async fn copy(&mut self) -> Result<()> {
-        let service = self.service;
+        let cluster = self.cluster;
         self.at_source(Change::Restart).await?;
         self.epoch += 1;
         self.offer().await?;
-        let changes = service.router.writer().track(&self.partition);
+        let changes = cluster.group.router.writer().track(&self.partition);
         self.at_source(Change::Barrier).await?;
         let mut cursor = None;
         loop {
-            let page = Records::page(&*service.consensus.view(), &self.partition, cursor.as_ref());
-            let page = service.stored(page)?;
+            let page = Records::page(
+                &*cluster.group.consensus.view(),
+                &self.partition,
+                cursor.as_ref(),
+            );
+            let page = cluster.group.stored(page)?;
             cursor = page.cursor();
             match page.is_empty() {
                 true => tokio::task::yield_now().await,
@@ -147,7 +155,9 @@ impl Move<'_> {
         self.at_destination(self.epoch - 1, Change::Discard).await?;
         loop {
             match self.at_destination(self.epoch, Change::Offer).await {
-                Err(problem) if problem.code == code::BUSY => self.service.env.sleep(RETRY).await,
+                Err(problem) if problem.code == code::BUSY => {
+                    self.cluster.group.env.sleep(RETRY).await
+                }
                 result => return result,
             }
         }
@@ -162,8 +172,8 @@ impl Move<'_> {
 
     async fn send_keys(&mut self, mut keys: Keys) -> Result<()> {
         while !keys.is_empty() {
-            let batch = Records::of_keys(&*self.service.consensus.view(), &mut keys);
-            self.send(self.service.stored(batch)?).await?;
+            let batch = Records::of_keys(&*self.cluster.group.consensus.view(), &mut keys);
+            self.send(self.cluster.group.stored(batch)?).await?;
         }
         Ok(())
     }
@@ -177,18 +187,18 @@ impl Move<'_> {
 
     async fn at_source(&self, change: Change) -> Result<()> {
         let command = Command::Change(self.partition.clone(), self.epoch, change);
-        self.service
+        self.cluster
             .run_here(Arc::new(command), self.deadline())
             .await
     }
 
     async fn at_destination(&self, epoch: u64, change: Change) -> Result<()> {
         let command = Command::Change(self.partition.clone(), epoch, change);
-        self.service.run_in(self.to, command, self.deadline()).await
+        self.cluster.run_in(self.to, command, self.deadline()).await
     }
 
     fn deadline(&self) -> Mono {
-        self.service.env.clock.mono() + STEP_LIMIT
+        self.cluster.group.now() + STEP_LIMIT
     }
 }
 

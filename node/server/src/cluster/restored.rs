@@ -12,11 +12,11 @@ use flower_engine::partition::{
 };
 
 use super::{
-    Result,
+    Registrar, Result,
     locate::{Inspection, Survey},
     rpc::{Request, conflict},
 };
-use crate::{env::Mono, group::service::Service};
+use crate::env::Mono;
 
 pub(super) const ACCEPT_LOSS_HINT: &str =
     "To give up what is missing, send the same request to /v1/admin/groups/accept-loss";
@@ -56,7 +56,7 @@ impl Survey {
     }
 }
 
-impl Service {
+impl Registrar<'_> {
     /// Fails if two groups serve a partition or, if these are `all` the groups, none holds it.
     /// `behind` are the groups that replace lost ones in a running cluster.
     pub(super) async fn check_restored(
@@ -90,7 +90,9 @@ impl Service {
             };
             for (epoch, change) in changes {
                 let run = Request::Run(Arc::new(Command::Change(partition.clone(), epoch, change)));
-                self.ask_at::<()>(group, groups, &run, deadline).await?;
+                self.cluster
+                    .ask_at::<()>(group, groups, &run, deadline)
+                    .await?;
             }
             warn!(%partition, %group, "gave up a lost or outdated copy of a partition");
         }
@@ -122,6 +124,7 @@ impl Service {
             let mut next = Some(String::new());
             while let Some(after) = next {
                 let page: Vec<(Partition, Tenancy)> = self
+                    .cluster
                     .ask_at(*group, groups, &Request::Tenancies(after), deadline)
                     .await?;
                 next = page.last().map(|(partition, _)| partition.to_string());

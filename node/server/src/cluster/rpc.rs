@@ -20,10 +20,8 @@ use http_body_util::Full;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{Result, groups::unavailable, validation::Validate};
-use crate::{
-    env::Mono, group::service::Service, net::forward::NoAnswer, partition::write::route::Origin,
-};
+use super::{Coordinator, Result, groups::unavailable, validation::Validate};
+use crate::{env::Mono, net::forward::NoAnswer, partition::write::route::Origin};
 
 pub(crate) const PATH: &str = "/v1/admin/internal/1";
 
@@ -79,7 +77,7 @@ impl Request {
 /// The cluster and group that a request is meant for.
 type Recipient = (Option<ClusterId>, GroupId);
 
-impl Service {
+impl Coordinator {
     pub(super) async fn ask<T: DeserializeOwned>(
         &self,
         group: GroupId,
@@ -121,7 +119,7 @@ impl Service {
         request: &Request,
         deadline: Mono,
     ) -> Result<Value> {
-        let recipient: Recipient = (self.consensus.me().cluster(), group);
+        let recipient: Recipient = (self.group.consensus.me().cluster(), group);
         let body: Bytes = postcard::to_stdvec(&(recipient, request))
             .unwrap_or_default()
             .into();
@@ -129,12 +127,12 @@ impl Service {
         let mut cause = None;
         loop {
             let origin = Origin {
-                request_id: format!("group-{}", self.group()),
+                request_id: format!("group-{}", self.group.id()),
                 authorization: self.authorization(token),
                 forwarded: false,
-                deadline: deadline.min(self.env.clock.mono() + ATTEMPT),
+                deadline: deadline.min(self.group.now() + ATTEMPT),
             };
-            let result = match group == self.group() {
+            let result = match group == self.group.id() {
                 true => Box::pin(self.respond(request, &body, &origin)).await,
                 false => Box::pin(self.send(group, addresses, &body, &origin)).await,
             };
@@ -142,7 +140,7 @@ impl Service {
                 Err(problem) if TRANSIENT.contains(&&*problem.code) => problem,
                 result => return result,
             };
-            if self.env.clock.mono() + PAUSE >= deadline {
+            if self.group.now() + PAUSE >= deadline {
                 // The deadline can cut the last attempt short; the one before says why it failed.
                 let cause = cause.filter(|_| problem.code == wire::code::TIMEOUT);
                 let mut failure = unavailable(group, &cause.unwrap_or(problem).detail);
@@ -154,7 +152,7 @@ impl Service {
             // During a rotation, the other node may know only some of our tokens.
             token += usize::from(problem.code == wire::code::UNAUTHENTICATED);
             cause = Some(problem);
-            self.env.sleep(PAUSE).await;
+            self.group.env.sleep(PAUSE).await;
         }
     }
 
@@ -212,8 +210,8 @@ impl Service {
             let detail = format!("cannot decode a request from another group ({why}); run the same release in all groups");
             Problem::new(400, wire::code::MALFORMED, "Malformed request", detail)
         })?;
-        self.takes_part()?;
-        if recipient != (self.consensus.me().cluster(), self.group()) {
+        self.group.takes_part()?;
+        if recipient != (self.group.consensus.me().cluster(), self.group.id()) {
             return Err(conflict(format!(
                 "an address of group {} leads to a node of another group or cluster; check the \
                  addresses, and bootstrap every group with the same cluster id",
@@ -238,25 +236,32 @@ impl Service {
     }
 
     async fn respond(&self, request: &Request, body: &Bytes, origin: &Origin) -> Result<Value> {
-        let fresh = || self.reader.view(ReadClass::Fresh, origin.deadline);
+        let fresh = || self.group.reader.view(ReadClass::Fresh, origin.deadline);
         Ok(match request {
             Request::Locate(partition) if self.serves(partition)? => {
-                json!(self.inspect(&*self.consensus.view(), partition)?)
+                json!(self.inspect(&*self.group.consensus.view(), partition)?)
             }
             Request::Inspect(partition) | Request::Locate(partition) => {
                 json!(self.inspect(&*fresh().await?, partition)?)
             }
             Request::Status => json!(self.group_status(&*fresh().await?)?),
             Request::List(after) => json!(self.list_page(&*fresh().await?, after)?),
-            Request::Tenancies(after) => json!(self.stored(List::Tenancies.page::<Tenancy>(
-                &*fresh().await?,
-                after,
-                1_000
-            ))?),
-            Request::Validate(call) => json!(self.validate_group(call, origin.deadline).await?),
+            Request::Tenancies(after) => {
+                json!(self.group.stored(List::Tenancies.page::<Tenancy>(
+                    &*fresh().await?,
+                    after,
+                    1_000
+                ))?)
+            }
+            Request::Validate(call) => json!(self.validator.validate(call, origin.deadline).await?),
             Request::Run(command) => {
-                let above = self.settings.admin_above_peer;
-                match self.router.admin_there(PATH, body, origin, above).await {
+                let above = self.group.settings.admin_above_peer;
+                match self
+                    .group
+                    .router
+                    .admin_there(PATH, body, origin, above)
+                    .await
+                {
                     Some(response) => response?,
                     None => json!(self.run_here(command.clone(), origin.deadline).await?),
                 }
@@ -268,11 +273,12 @@ impl Service {
     pub(super) async fn run_here(&self, command: Arc<Command>, deadline: Mono) -> Result<()> {
         if let Command::Change(.., Change::Create { .. } | Change::Offer | Change::Receive(..)) =
             *command
-            && let Some(full) = self.storage_full()
+            && let Some(full) = self.group.storage_full()
         {
             return Err(Box::new(full));
         }
-        self.lead_gated(sequencer::Command::Partitions(command), deadline)
+        self.group
+            .lead_gated(sequencer::Command::Partitions(command), deadline)
             .await
             .map(drop)
     }

@@ -5,34 +5,25 @@
 //! in memory, and a repeated request continues it.
 
 mod dry_run;
+mod local;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     GroupId, admin,
     manifest::Manifest,
     partitions::{WARNING, code},
-    wire::{self, Problem, ReadClass},
+    wire::{self, Problem},
 };
-use flower_engine::{
-    Deployment, deploy,
-    partition::{
-        Partition,
-        catalog::{List, Tenancy},
-    },
-};
+use flower_engine::{Deployment, deploy, partition::Partition};
 use futures::future::join_all;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::sync::watch;
 
-use super::{Result, locate::SURVEY, rpc::Request};
-use crate::{env::Mono, group::service::Service, partition::write::prepare::bad_bundle};
+use super::{Deployer, Result, locate::SURVEY, rpc::Request};
+use crate::{env::Mono, partition::write::prepare::bad_bundle};
+
+pub(super) use local::Validator;
 
 /// How long a deployment request waits for the validation before it reports its progress.
 const WAIT: Duration = Duration::from_secs(10);
@@ -61,18 +52,7 @@ pub(super) struct Report {
     reasons: Vec<(Partition, String)>,
 }
 
-/// A node's validations. A new one replaces the last.
-#[derive(Default)]
-pub(crate) struct Validations {
-    /// As the coordinator: the bundle's hash, the attempt, and the time of the last request.
-    coordinated: Mutex<Option<(String, u64, Mono)>>,
-    /// For its own group: the attempt and its progress.
-    local: Mutex<Option<(u64, Arc<Progress>)>>,
-}
-
-type Progress = watch::Sender<Result<Report>>;
-
-impl Service {
+impl Deployer {
     /// Fails unless every named partition would accept the bundle. Returns a warning for each
     /// group that could not be asked.
     pub(crate) async fn validate_partitions(
@@ -90,8 +70,8 @@ impl Service {
             source: source.to_string(),
             manifest: serde_json::to_string(manifest).unwrap_or_default(),
         });
-        let until = deadline.min(self.env.clock.mono() + WAIT);
-        let (mut groups, mut skipped) = (self.all_groups()?, BTreeMap::new());
+        let until = deadline.min(self.group.now() + WAIT);
+        let (mut groups, mut skipped) = (self.cluster.all_groups()?, BTreeMap::new());
         let report = loop {
             let report = self
                 .poll_groups(&request, &mut groups, &mut skipped)
@@ -99,11 +79,11 @@ impl Service {
             if report.done == report.total {
                 break report;
             }
-            if self.env.clock.mono() >= until {
+            if self.group.now() >= until {
                 return Err(in_progress(&target.hash, &report));
             }
         };
-        self.validations.coordinated.lock().take();
+        self.validation.lock().take();
         let warning = |(group, why)| {
             format!("{WARNING}the partitions of group {group} were not validated: {why}")
         };
@@ -117,14 +97,18 @@ impl Service {
     /// False if there are no named partitions, or if the deployment has already begun. Fails if
     /// `_` rejects the bundle outright, which is the simpler error.
     async fn needs_validation(&self, target: &Arc<Deployment>) -> Result<bool> {
-        if self.config()?.is_none() {
+        if self.cluster.config()?.is_none() {
             return Ok(false);
         }
-        let view = self.consensus.view();
+        let view = self.group.consensus.view();
         let is_active = |(hash, ..): (String, _, _)| hash == target.hash;
         let is_started = |build: deploy::Build| build.hash == target.hash && build.stage.is_none();
-        if self.stored(deploy::active(&*view))?.is_some_and(is_active)
+        if self
+            .group
+            .stored(deploy::active(&*view))?
+            .is_some_and(is_active)
             || self
+                .group
                 .stored(deploy::pending(&*view))?
                 .is_some_and(is_started)
         {
@@ -132,6 +116,8 @@ impl Service {
         }
         let revision = dry_run::next_revision(&view);
         match self
+            .cluster
+            .validator
             .plan_dry_run(Partition::ROOT.view(view), target, revision)
             .await?
         {
@@ -142,11 +128,15 @@ impl Service {
 
     /// The number of the attempt that is in progress for this bundle, or a new one.
     fn attempt(&self, hash: &str) -> u64 {
-        let (now, mut last) = (self.env.clock.mono(), self.validations.coordinated.lock());
+        let (now, mut last) = (self.group.now(), self.validation.lock());
         let attempt = match last.take() {
             Some((same, attempt, asked)) if same == hash && now - asked < FORGOTTEN => attempt,
             _ => {
-                let seeds = self.env.seeds.child(&format!("validation {now:?} {hash}"));
+                let seeds = self
+                    .group
+                    .env
+                    .seeds
+                    .child(&format!("validation {now:?} {hash}"));
                 seeds.into_number()
             }
         };
@@ -161,8 +151,8 @@ impl Service {
         groups: &mut Vec<GroupId>,
         skipped: &mut BTreeMap<GroupId, String>,
     ) -> Result<Report> {
-        let deadline = self.env.clock.mono() + SURVEY + POLL;
-        let ask = |group: &GroupId| self.ask::<Report>(*group, request, deadline);
+        let deadline = self.group.now() + SURVEY + POLL;
+        let ask = |group: &GroupId| self.cluster.ask::<Report>(*group, request, deadline);
         let mut sum = Report::default();
         for (group, report) in groups.iter().zip(join_all(groups.iter().map(ask)).await) {
             match report {
@@ -180,7 +170,7 @@ impl Service {
                     skipped.insert(*group, problem.detail);
                 }
                 Err(problem) => {
-                    self.validations.coordinated.lock().take();
+                    self.validation.lock().take();
                     return Err(problem);
                 }
             }
@@ -188,74 +178,6 @@ impl Service {
         groups.retain(|group| !skipped.contains_key(group));
         sum.reasons.truncate(LISTED);
         Ok(sum)
-    }
-
-    /// Starts this group's part unless it is running, and waits briefly for its end.
-    pub(super) async fn validate_group(&self, call: &Validate, deadline: Mono) -> Result<Report> {
-        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
-        let mut progress = {
-            let mut local = self.validations.local.lock();
-            let progress = match local.take() {
-                Some((attempt, progress)) if attempt == call.attempt => progress,
-                _ => {
-                    let all = List::Tenancies.page::<Tenancy>(&*view, "", usize::MAX);
-                    self.start_validation(call, self.stored(all)?)?
-                }
-            };
-            local.insert((call.attempt, progress)).1.subscribe()
-        };
-        drop(view);
-        let is_over = |report: &Result<Report>| !report.as_ref().is_ok_and(|r| r.done < r.total);
-        let ended = async { drop(progress.wait_for(is_over).await) };
-        self.env.within(POLL, ended).await;
-        progress.borrow().clone()
-    }
-
-    fn start_validation(
-        &self,
-        call: &Validate,
-        partitions: Vec<(Partition, Tenancy)>,
-    ) -> Result<Arc<Progress>> {
-        let manifest = serde_json::from_str(&call.manifest).map_err(|why| {
-            let detail = format!(
-                "cannot read the bundle's declarations ({why}); run the same release in all groups"
-            );
-            Problem::new(400, wire::code::MALFORMED, "Malformed request", detail)
-        })?;
-        let target = Arc::new(Deployment::fresh(&call.source, manifest));
-        let progress = Arc::new(Progress::new(Ok(Report {
-            total: partitions.len(),
-            ..Report::default()
-        })));
-        let names = partitions.into_iter().map(|(name, _)| name).collect();
-        let run = self
-            .clone()
-            .run_validation(target, names, Arc::downgrade(&progress));
-        self.env.tasks.spawn_brief("validation", run);
-        Ok(progress)
-    }
-
-    /// Ends early when another validation replaces this one.
-    async fn run_validation(
-        self,
-        target: Arc<Deployment>,
-        partitions: Vec<Partition>,
-        progress: Weak<Progress>,
-    ) {
-        for partition in partitions {
-            let is_wanted = || progress.strong_count() > 0;
-            let outcome = self.dry_run(&partition, &target, is_wanted).await;
-            let (Some(progress), failed) = (progress.upgrade(), outcome.is_err()) else {
-                return;
-            };
-            progress.send_modify(|state| match (state, outcome) {
-                (Ok(report), Ok(verdict)) => report.add(partition, verdict),
-                (state, outcome) => *state = outcome.map(|_| Report::default()),
-            });
-            if failed {
-                return;
-            }
-        }
     }
 }
 

@@ -96,7 +96,7 @@ fn limits_reach_the_components_that_enforce_them() {
         ("limit-unread", "11Mi"),
     ])
     .unwrap();
-    let served = crate::group::service::ServeSettings::from(&config);
+    let served = ServeSettings::from(&config);
     assert_eq!(served.limits, config.limits.engine());
     let build = served.limits.build;
     assert_eq!(

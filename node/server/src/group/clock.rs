@@ -18,70 +18,68 @@ use flower_engine::{
 };
 use futures::{StreamExt, stream};
 
-use super::service::Service;
+use super::Group;
 use crate::{consensus::MAX_SKEW_MS, env::Mono, partition::write::prepare};
 
 /// Cron schedules that are rescheduled at once.
 const CONCURRENT_SCHEDULES: usize = 16;
 
-impl Service {
-    /// Leader only.
-    pub(crate) async fn clock(
-        &self,
-        call: ClockRequest,
-        deadline: Mono,
-    ) -> Result<ClockStatus, Box<Problem>> {
-        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
-        let before_ms = self.stored(prepare::number(&*view, meta::STAMP))?;
-        drop(view);
-        let skew_ms = self.consensus.clock_skew_ms();
-        if call.reset {
-            if let Some(skew_ms) = skew_ms.filter(|skew_ms| *skew_ms > MAX_SKEW_MS) {
-                let why = format!(
-                    "the leader's clock is {} s from those of a majority; correct the clocks, and \
+/// Reports the time, after a reset if the call asks for one. Leader only.
+pub(crate) async fn status(
+    group: &Group,
+    call: ClockRequest,
+    deadline: Mono,
+) -> Result<ClockStatus, Box<Problem>> {
+    let view = group.reader.view(ReadClass::Fresh, deadline).await?;
+    let before_ms = group.stored(prepare::number(&*view, meta::STAMP))?;
+    drop(view);
+    let skew_ms = group.consensus.clock_skew_ms();
+    if call.reset {
+        if let Some(skew_ms) = skew_ms.filter(|skew_ms| *skew_ms > MAX_SKEW_MS) {
+            let why = format!(
+                "the leader's clock is {} s from those of a majority; correct the clocks, and \
                      retry after 15 s",
-                    skew_ms / 1_000
-                );
-                return Err(Box::new(Problem::new(
-                    409,
-                    code::UNSAFE,
-                    "Reset refused",
-                    why,
-                )));
-            }
-            self.reset_clock(deadline).await?;
+                skew_ms / 1_000
+            );
+            return Err(Box::new(Problem::new(
+                409,
+                code::UNSAFE,
+                "Reset refused",
+                why,
+            )));
         }
-        let last_commit_ms = self.stored(prepare::number(&*self.consensus.view(), meta::STAMP))?;
-        let moved_back_ms = before_ms.saturating_sub(last_commit_ms);
-        if moved_back_ms > 0 {
-            warn!(moved_back_ms, "moved the commit timestamps back");
-        }
-        Ok(ClockStatus {
-            now_ms: self.env.clock.wall_ms(),
-            last_commit_ms,
-            skew_ms,
-            moved_back_ms,
-        })
+        reset(group, deadline).await?;
     }
+    let last_commit_ms = group.stored(prepare::number(&*group.consensus.view(), meta::STAMP))?;
+    let moved_back_ms = before_ms.saturating_sub(last_commit_ms);
+    if moved_back_ms > 0 {
+        warn!(moved_back_ms, "moved the commit timestamps back");
+    }
+    Ok(ClockStatus {
+        now_ms: group.env.clock.wall_ms(),
+        last_commit_ms,
+        skew_ms,
+        moved_back_ms,
+    })
+}
 
-    async fn reset_clock(&self, deadline: Mono) -> Result<(), Box<Problem>> {
-        let reset = sequencer::Command::Partitions(Command::ResetClock.into());
-        self.router.lead(reset, deadline).await?;
-        let schedules = self.stored(rescheduling(&*self.consensus.view()))?;
-        let mut results = stream::iter(schedules)
-            .map(|work| self.router.lead(work, deadline))
-            .buffer_unordered(CONCURRENT_SCHEDULES);
-        while let Some(result) = results.next().await {
-            result?;
-        }
-        Ok(())
+async fn reset(group: &Group, deadline: Mono) -> Result<(), Box<Problem>> {
+    let reset = sequencer::Command::Partitions(Command::ResetClock.into());
+    group.router.lead(reset, deadline).await?;
+    let schedules = group.stored(rescheduling(&*group.consensus.view()))?;
+    let mut results = stream::iter(schedules)
+        .map(|work| group.router.lead(work, deadline))
+        .buffer_unordered(CONCURRENT_SCHEDULES);
+    while let Some(result) = results.next().await {
+        result?;
     }
+    Ok(())
+}
 
-    /// How far the latest commit timestamp is ahead of this node's clock.
-    pub(crate) fn commit_lead_ms(&self, view: &dyn View) -> Option<u64> {
-        let stamp_ms = prepare::number(view, meta::STAMP).ok()?;
-        Some(stamp_ms.saturating_sub(self.env.clock.wall_ms()))
-    }
+/// How far the latest commit timestamp is ahead of this node's clock.
+pub(crate) fn commit_lead_ms(group: &Group, view: &dyn View) -> Option<u64> {
+    let stamp_ms = prepare::number(view, meta::STAMP).ok()?;
+    Some(stamp_ms.saturating_sub(group.env.clock.wall_ms()))
 }
 
 /// For each cron schedule of the group, the command that recomputes its next run if that was

@@ -13,6 +13,7 @@ use flower_engine::{
     CallError, Cost, Deployment, Limits, ReadSet, View, deploy, explain, limits::setting,
 };
 
+use super::Tenant;
 use crate::{
     env::Mono,
     partition::{
@@ -22,19 +23,13 @@ use crate::{
     workers::{Call, Isolates, Purpose},
 };
 
-use super::service::Service;
-
 fn malformed(detail: String) -> Box<Problem> {
     let title = "Malformed request";
     Box::new(Problem::new(400, code::MALFORMED, title, detail))
 }
 
-impl Service {
+impl Tenant<'_> {
     /// Explains where a cell's value comes from.
-    ///
-    /// # Errors
-    /// Those of a read of the same class; `no-application`; `malformed` for an unknown derived
-    /// value or an invalid key.
     pub async fn explain_cell(
         &self,
         ask: AskCell,
@@ -47,10 +42,11 @@ impl Service {
             explained.transpose()
         };
         let explained = self
+            .group
             .workers
             .run(Purpose::Query, None, deadline, work)
             .await?;
-        match explained.map_err(|e| unreadable(&self.env.tasks, &e))? {
+        match explained.map_err(|e| unreadable(&self.group.env.tasks, &e))? {
             None => Err(Box::new(no_application())),
             Some(Err(why)) => Err(malformed(why)),
             Some(Ok(explained)) => Ok(explained),
@@ -58,20 +54,16 @@ impl Service {
     }
 
     /// Evaluates a query and reports its reads and cost.
-    ///
-    /// # Errors
-    /// Those of a read of the same class; `no-application`. The query's own error is part of the
-    /// explanation.
     pub async fn explain_query(
         &self,
         ask: AskQuery,
         deadline: Mono,
     ) -> Result<QueryExplained, Box<Problem>> {
         let (view, revision) = self.explained_view(ask.read.as_deref(), deadline).await?;
-        let found = deploy::current(&*view).map_err(|e| unreadable(&self.env.tasks, &e))?;
+        let found = deploy::current(&*view).map_err(|e| unreadable(&self.group.env.tasks, &e))?;
         let deployment = found.ok_or_else(|| Box::new(no_application()))?;
-        let stamp = read_stamp(&self.env, "explain", revision);
-        let (hash, clock) = (deployment.hash.clone(), self.env.clock.clone());
+        let stamp = read_stamp(&self.group.env, "explain", revision);
+        let (hash, clock) = (deployment.hash.clone(), self.group.env.clock.clone());
         let work = move |isolates: &mut Isolates, deadline: &_| {
             // Load the application first, so that loading is not timed.
             isolates.warm(&*view, &hash)?;
@@ -103,10 +95,12 @@ impl Service {
             Ok((micros, ended))
         };
         let bundle = deployment.hash.clone();
-        let ran = self.workers.explain(&bundle, deadline, work).await?;
+        let ran = self.group.workers.explain(&bundle, deadline, work).await?;
         let (micros, ended) = match ran {
             Ok(ran) => ran,
-            Err(CallError::Storage(error)) => return Err(unreadable(&self.env.tasks, &error)),
+            Err(CallError::Storage(error)) => {
+                return Err(unreadable(&self.group.env.tasks, &error));
+            }
             Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
                 return Err(Box::new(problem));
             }
@@ -116,7 +110,7 @@ impl Service {
             revision,
             micros,
             ended,
-            self.workers.limits(),
+            self.group.workers.limits(),
         ))
     }
 
@@ -126,7 +120,7 @@ impl Service {
         deadline: Mono,
     ) -> Result<(Arc<dyn View>, Revision), Box<Problem>> {
         let class = class(read).map_err(malformed)?;
-        self.partition_view(class, deadline).await
+        self.view(class, deadline).await
     }
 }
 

@@ -15,9 +15,8 @@ use flower_engine::{
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::Tenant;
 use crate::env::{Env, Fatal, LaneId, Mono};
-
-use super::service::Service;
 
 /// The approximate size of a page.
 const PAGE_BYTES: usize = 64 << 10;
@@ -30,23 +29,20 @@ const AHEAD: usize = 3;
 /// gives the reason.
 pub type Pages = ReceiverStream<io::Result<Bytes>>;
 
-impl Service {
+impl Tenant<'_> {
     /// Exports a view that satisfies `class`. The view is held until the last page is read, unless
     /// disk space runs low or the client stalls.
-    ///
-    /// # Errors
-    /// Those of a read of the same class; `overloaded` while this node runs another export.
     pub async fn export(
         &self,
         cells: bool,
         class: ReadClass,
         deadline: Mono,
     ) -> Result<Pages, Box<Problem>> {
-        let turn = self.exporting.clone().try_acquire_owned();
+        let turn = self.group.exporting.clone().try_acquire_owned();
         let turn = turn.map_err(|_| Box::new(busy()))?;
-        let hold = self.consensus.hold();
-        let (view, revision) = self.partition_view(class, deadline).await?;
-        let identity = self.identity();
+        let hold = self.group.consensus.hold();
+        let (view, revision) = self.view(class, deadline).await?;
+        let identity = self.group.identity();
         let source = Source {
             cluster: identity.cluster,
             group: identity.group,
@@ -57,9 +53,9 @@ impl Service {
         info!(revision = %source.revision, cells, "export started");
         let exporter = Exporter::new(view, source);
         let (give, pages) = mpsc::channel(AHEAD);
-        let stall = Duration::from_millis(self.settings.watches.stall_ms);
-        let making = make(self.env.clone(), exporter, give, stall, hold.ended());
-        self.env.tasks.spawn_brief("export", async move {
+        let stall = Duration::from_millis(self.group.settings.watches.stall_ms);
+        let making = make(self.group.env.clone(), exporter, give, stall, hold.ended());
+        self.group.env.tasks.spawn_brief("export", async move {
             making.await;
             drop(turn);
         });

@@ -14,6 +14,7 @@ use flower_engine::{
     sequencer::{self, Command, Reply},
 };
 
+use super::Tenant;
 use crate::{
     env::Mono,
     partition::{
@@ -26,25 +27,18 @@ use crate::{
     workers::Isolates,
 };
 
-use super::service::Service;
-
-impl Service {
+impl Tenant<'_> {
     /// Runs one import step with its `lines` of the export.
-    ///
-    /// # Errors
-    /// `bad-export`, `not-empty`, `importing`, `import-position`, `bad-bundle`, `app-managed`,
-    /// `stale-spec`, `storage-full`, `not-leader`, `timeout`; `budget` when derived values were
-    /// too much for one step.
     pub async fn import(
         &self,
         call: Import,
         lines: Arc<str>,
         deadline: Mono,
     ) -> Result<Imported, Box<Problem>> {
-        if let Some(problem) = self.storage_full() {
+        if let Some(problem) = self.group.storage_full() {
             return Err(Box::new(problem));
         }
-        self.act_for(&call.fence, deadline).await?;
+        self.group.act_for(&call.fence, deadline).await?;
         let manifest = match &call.step {
             Step::Begin(header) => self.inspect_export(header, &lines, deadline).await?,
             _ => None,
@@ -62,16 +56,16 @@ impl Service {
         })
         .within(&self.partition);
         // After half the remaining time, report progress to the caller.
-        let now = self.env.clock.mono();
+        let now = self.group.now();
         let enough = now + (deadline - now) / 2;
         loop {
-            match self.lead_gated(work.clone(), deadline).await? {
+            match self.group.lead_gated(work.clone(), deadline).await? {
                 // Only some of the roots are evaluated, so continue with the rest.
                 Reply::Imported(part)
                     if !part.finished
                         && has_lines
                         && at == Some(part.written.imported())
-                        && self.env.clock.mono() < enough => {}
+                        && self.group.now() < enough => {}
                 Reply::Imported(imported) => {
                     if imported.finished {
                         info!(rows = imported.written.rows, "import finished");
@@ -100,9 +94,9 @@ impl Service {
                 export::FORMAT
             )));
         }
-        let view = self.partition.view(self.consensus.view());
+        let view = self.partition.view(self.group.consensus.view());
         let room = is_empty(&*view).and_then(|empty| Ok(empty || Mark::read(&*view)?.is_some()));
-        if !room.map_err(|error| unreadable(&self.env.tasks, &error))? {
+        if !room.map_err(|error| unreadable(&self.group.env.tasks, &error))? {
             return Err(Box::new(not_empty()));
         }
         if lines.is_empty() {
@@ -116,7 +110,7 @@ impl Service {
         };
         let inspect =
             move |isolates: &mut Isolates, deadline: &_| isolates.inspect_stored(&bundle, deadline);
-        let inspected = self.workers.load(deadline, inspect).await?;
+        let inspected = self.group.workers.load(deadline, inspect).await?;
         inspected
             .map(Some)
             .map_err(|why| Box::new(bad_bundle(&why.problems.join("; "))))

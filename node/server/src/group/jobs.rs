@@ -11,7 +11,7 @@ use flower_engine::{
     sequencer::{self, Reply},
 };
 
-use super::service::Service;
+use super::{Group, Tenant};
 use crate::{
     env::Mono,
     partition::{
@@ -20,37 +20,43 @@ use crate::{
     },
 };
 
-impl Service {
-    pub(crate) fn job_summaries(&self, view: &dyn View) -> Result<Vec<Summary>, Box<Problem>> {
-        let read = || match deploy::current(view)? {
-            Some(deployment) => jobs::summaries(view, &deployment, self.env.clock.wall_ms()),
-            None => Ok(Vec::new()),
-        };
-        read().map_err(|error| unreadable(&self.env.tasks, &error))
-    }
+/// The timers and queues of the partition in `view`.
+pub(crate) fn summaries(group: &Group, view: &dyn View) -> Result<Vec<Summary>, Box<Problem>> {
+    let read = || match deploy::current(view)? {
+        Some(deployment) => jobs::summaries(view, &deployment, group.env.clock.wall_ms()),
+        None => Ok(Vec::new()),
+    };
+    group.stored(read())
+}
 
-    /// Adds the jobs of the group's named partitions to `totals`, by declaration.
-    pub(crate) async fn add_partition_jobs(
-        &self,
-        totals: &mut Vec<Summary>,
-    ) -> Result<(), ViewError> {
-        let (mut declarations, mut next) = (Declarations::default(), Some(String::new()));
-        while let Some(after) = next {
-            let view = self.consensus.view();
-            let page = List::Tenancies.page::<Tenancy>(&*view, &after, 64)?;
-            for (partition, _) in page.iter().filter(|(_, tenancy)| tenancy.state.serves()) {
-                let view = partition.within(&*view);
-                if let Some(deployment) = declarations.get(&view)? {
-                    let summaries = jobs::summaries(&view, deployment, self.env.clock.wall_ms())?;
-                    summaries
-                        .into_iter()
-                        .for_each(|summary| add(totals, summary));
-                }
+/// Adds the jobs of the group's named partitions to `totals`, by declaration.
+pub(crate) async fn add_partition_jobs(
+    group: &Group,
+    totals: &mut Vec<Summary>,
+) -> Result<(), ViewError> {
+    let (mut declarations, mut next) = (Declarations::default(), Some(String::new()));
+    while let Some(after) = next {
+        let view = group.consensus.view();
+        let page = List::Tenancies.page::<Tenancy>(&*view, &after, 64)?;
+        for (partition, _) in page.iter().filter(|(_, tenancy)| tenancy.state.serves()) {
+            let view = partition.within(&*view);
+            if let Some(deployment) = declarations.get(&view)? {
+                let summaries = jobs::summaries(&view, deployment, group.env.clock.wall_ms())?;
+                summaries
+                    .into_iter()
+                    .for_each(|summary| add(totals, summary));
             }
-            next = page.last().map(|(partition, _)| partition.to_string());
-            tokio::task::yield_now().await;
         }
-        Ok(())
+        next = page.last().map(|(partition, _)| partition.to_string());
+        tokio::task::yield_now().await;
+    }
+    Ok(())
+}
+
+impl Tenant<'_> {
+    pub(crate) async fn job_summaries(&self, deadline: Mono) -> Result<Vec<Summary>, Box<Problem>> {
+        let (view, _) = self.view(ReadClass::Fresh, deadline).await?;
+        summaries(self.group, &*view)
     }
 
     pub(crate) async fn list_jobs(
@@ -58,13 +64,13 @@ impl Service {
         selection: Selection,
         deadline: Mono,
     ) -> Result<Page, Box<Problem>> {
-        let (view, _) = self.partition_view(ReadClass::Fresh, deadline).await?;
+        let (view, _) = self.view(ReadClass::Fresh, deadline).await?;
         let list = || match deploy::current(&*view)? {
             Some(deployment) => jobs::list(view, deployment, &selection),
             None => Err(CallError::Refused(no_application())),
         };
         list().map_err(|error| match error {
-            CallError::Storage(error) => unreadable(&self.env.tasks, &error),
+            CallError::Storage(error) => unreadable(&self.group.env.tasks, &error),
             CallError::Refused(problem) | CallError::Fault(problem) => Box::new(problem),
         })
     }
@@ -74,10 +80,11 @@ impl Service {
         command: Command,
         deadline: Mono,
     ) -> Result<Changed, Box<Problem>> {
-        if let Some(problem) = self.storage_full() {
+        if let Some(problem) = self.group.storage_full() {
             return Err(Box::new(problem));
         }
         match self
+            .group
             .router
             .lead(
                 sequencer::Command::Jobs(command).within(&self.partition),

@@ -114,9 +114,11 @@ impl Call {
         if matches!(caller, Caller::Service | Caller::Admin) {
             return Ok(None);
         }
-        let service = self.service()?;
-        let (cache, view) = (&self.front.0.callers.rules, service.consensus.view());
-        let rules = service.stored(cache.applicable(&*view, &self.partition))?;
+        let node = self.node()?;
+        let (cache, view) = (&self.front.0.callers.rules, node.group.consensus.view());
+        let rules = node
+            .group
+            .stored(cache.applicable(&*view, &self.partition))?;
         let denial = match rules {
             Some(rules) => rules.denial(&caller, wanted),
             None => Some(no_application()),

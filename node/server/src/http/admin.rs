@@ -4,7 +4,7 @@
 //! it acts for, which the sequencer stores, and the configuration that it was planned against,
 //! which consensus checks.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -27,12 +27,14 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
     Front, Stage, Verdict,
-    auth::Api,
     body::{self, Bound},
     capacity, explain, exports, fork, jobs, partitions,
     problem::{method_not_allowed, not_found, respond, set},
 };
-use crate::{cluster::rpc, env::Mono, group::service::Service, partition::write::route::Origin};
+use crate::{
+    cluster::rpc, env::Mono, group, partition::write::route::Origin, service::Components,
+    users::tokens::Api,
+};
 
 /// The size limit for bodies without a bundle.
 pub(super) const BODY: Bound = Bound {
@@ -138,23 +140,25 @@ async fn readyz(State(front): State<Front>) -> Response {
 }
 
 async fn metrics(State(front): State<Front>) -> Response {
-    let Some(service) = front.running() else {
+    let Some(node) = front.running() else {
         return text(
             StatusCode::SERVICE_UNAVAILABLE,
             "the node is still starting",
         );
     };
-    let view = service.consensus.counted_view().await;
-    match service.report_at(&view, front.verdict().reason()) {
+    let view = node.group.consensus.counted_view().await;
+    match node.status.report_at(&view, front.verdict().reason()) {
         Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
         Ok(report) => {
-            let mut observed = service.observed_at(&view);
+            let mut observed = node.status.observed_at(&view);
             let clocks = crate::metrics::Clocks {
-                skew_ms: service.consensus.clock_skew_ms(),
-                commit_lead_ms: service.commit_lead_ms(&*view),
+                skew_ms: node.group.consensus.clock_skew_ms(),
+                commit_lead_ms: group::clock::commit_lead_ms(&node.group, &*view),
             };
             drop(view);
-            if let Err(error) = service.add_partition_jobs(&mut observed.jobs).await {
+            if let Err(error) =
+                group::jobs::add_partition_jobs(&node.group, &mut observed.jobs).await
+            {
                 return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
             }
             observed.apply_lag_seconds = *front.0.lag_seconds.lock();
@@ -216,7 +220,7 @@ async fn identity(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, _, _| async move {
         match &**front.0.stage.load() {
             Stage::Broken(identity) => Ok((**identity).clone()),
-            Stage::Running(service) => Ok(service.identity()),
+            Stage::Running(running) => Ok(running.identity()),
             Stage::Opening => Err(super::problem::not_ready("this node is opening its data")),
         }
     })
@@ -234,9 +238,9 @@ async fn report(State(front): State<Front>, request: Request) -> Response {
                 ..Report::bare((**identity).clone(), why)
             });
         }
-        let service = front.service()?;
-        service
-            .status(front.verdict().reason())
+        let node = front.node()?;
+        node.status
+            .report(front.verdict().reason())
             .await
             .map_err(|fatal| Box::new(internal(fatal.to_string())))
     })
@@ -248,16 +252,16 @@ async fn fenced<C: DeserializeOwned + Send, R>(
     front: Front,
     request: Request,
     fence: impl Fn(&C) -> &Fence + Send,
-    run: impl FnOnce(Service, C) -> R + Send,
+    run: impl FnOnce(Arc<Components>, C) -> R + Send,
 ) -> Response
 where
     R: Future<Output = Result<Done, Box<Problem>>> + Send,
 {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call: C = body::json(&bytes)?;
-        let service = front.service()?;
-        service.act_for(fence(&call), deadline).await?;
-        run(service, call).await
+        let node = front.node()?;
+        node.group.act_for(fence(&call), deadline).await?;
+        run(node, call).await
     })
     .await
 }
@@ -267,8 +271,8 @@ async fn add_learner(State(front): State<Front>, request: Request) -> Response {
         front,
         request,
         |c: &AddLearner| &c.fence,
-        |service, call| async move {
-            service
+        |node, call| async move {
+            node.group
                 .consensus
                 .add_learner(&call)
                 .await
@@ -283,7 +287,13 @@ async fn promote(State(front): State<Front>, request: Request) -> Response {
         front,
         request,
         |c: &OfMember| &c.fence,
-        |service, call| async move { service.consensus.promote(&call).await.map_err(Into::into) },
+        |node, call| async move {
+            node.group
+                .consensus
+                .promote(&call)
+                .await
+                .map_err(Into::into)
+        },
     )
     .await
 }
@@ -293,7 +303,7 @@ async fn remove(State(front): State<Front>, request: Request) -> Response {
         front,
         request,
         |c: &OfMember| &c.fence,
-        |service, call| async move { service.consensus.remove(&call).await.map_err(Into::into) },
+        |node, call| async move { node.group.consensus.remove(&call).await.map_err(Into::into) },
     )
     .await
 }
@@ -303,7 +313,13 @@ async fn transfer(State(front): State<Front>, request: Request) -> Response {
         front,
         request,
         |c: &OfMember| &c.fence,
-        |service, call| async move { service.consensus.transfer(&call).await.map_err(Into::into) },
+        |node, call| async move {
+            node.group
+                .consensus
+                .transfer(&call)
+                .await
+                .map_err(Into::into)
+        },
     )
     .await
 }
@@ -320,9 +336,9 @@ async fn release_app(State(front): State<Front>, request: Request) -> Response {
 async fn marked(front: Front, request: Request, mark: Mark) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let fence: Fence = body::json(&bytes)?;
-        let service = front.service()?;
-        service.act_for(&fence, deadline).await?;
-        service.mark(mark, deadline).await
+        let node = front.node()?;
+        node.group.act_for(&fence, deadline).await?;
+        node.group.mark(mark, deadline).await
     })
     .await
 }
@@ -330,7 +346,7 @@ async fn marked(front: Front, request: Request, mark: Mark) -> Response {
 async fn bootstrap(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call: Bootstrap = body::json(&bytes)?;
-        front.service()?.bootstrap(&call, deadline).await
+        front.node()?.group.bootstrap(&call, deadline).await
     })
     .await
 }
@@ -345,15 +361,10 @@ pub(super) fn bundle_bound(front: &Front) -> Bound {
 
 async fn deploy(State(front): State<Front>, request: Request) -> Response {
     let (bound, reach) = (bundle_bound(&front), super::staging::reach(request.uri()));
-    led(
-        front,
-        request,
-        bound,
-        |service, bytes, deadline| async move {
-            let call: Deploy = body::json(&bytes)?;
-            service.deploy_to(reach?, call, deadline).await
-        },
-    )
+    led(front, request, bound, |node, bytes, deadline| async move {
+        let call: Deploy = body::json(&bytes)?;
+        node.deployer.deploy(reach?, call, deadline).await
+    })
     .await
 }
 
@@ -362,7 +373,7 @@ pub(super) async fn led<T, R>(
     front: Front,
     request: Request,
     bound: Bound,
-    run: impl FnOnce(Service, bytes::Bytes, Mono) -> R + Send,
+    run: impl FnOnce(Arc<Components>, bytes::Bytes, Mono) -> R + Send,
 ) -> Response
 where
     T: Serialize + DeserializeOwned + Send,
@@ -371,14 +382,14 @@ where
     let (origin, request) = origin(&front, request);
     let uri = request.uri().clone();
     answer(front, request, bound, |front, bytes, deadline| async move {
-        let service = front.service_for(&uri)?;
+        let node = front.node()?;
         let above = front.0.settings.admin_above_peer;
         let path = uri.path_and_query().map_or(uri.path(), |all| all.as_str());
-        let there = service.router.admin_there(path, &bytes, &origin, above);
+        let there = node.group.router.admin_there(path, &bytes, &origin, above);
         if let Some(answer) = there.await {
             return answer;
         }
-        run(service, bytes, deadline).await
+        run(node, bytes, deadline).await
     })
     .await
 }
@@ -401,25 +412,25 @@ pub(super) fn origin(front: &Front, request: Request) -> (Origin, Request) {
 async fn deployment(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
     answer(front, request, BODY, |front, _, _| async move {
-        front.service_for(&uri)?.active_deployment()
+        partitions::tenant(&*front.node()?, &uri)?.active_deployment()
     })
     .await
 }
 
 async fn checkpoint(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, _, _| async move {
-        let service = front.service()?;
-        let made = service.consensus.checkpoint().await;
+        let node = front.node()?;
+        let made = node.group.consensus.checkpoint().await;
         made.map_err(|fatal| Box::new(internal(fatal.to_string())))?;
-        Ok(service.done())
+        Ok(node.group.done())
     })
     .await
 }
 
 async fn recovery(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, _, _| async move {
-        let service = front.service()?;
-        Ok(service.consensus.survey(service.identity()).await)
+        let node = front.node()?;
+        Ok(node.group.consensus.survey(node.group.identity()).await)
     })
     .await
 }
@@ -427,10 +438,10 @@ async fn recovery(State(front): State<Front>, request: Request) -> Response {
 async fn recover(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, _| async move {
         let call: Recover = body::json(&bytes)?;
-        let service = front.service()?;
-        let identity = service.identity();
-        service.consensus.recover(&call, identity).await?;
-        Ok(service.done())
+        let node = front.node()?;
+        let identity = node.group.identity();
+        node.group.consensus.recover(&call, identity).await?;
+        Ok(node.group.done())
     })
     .await
 }
@@ -442,7 +453,7 @@ async fn prepare_stop(State(front): State<Front>, request: Request) -> Response 
             Done {
                 configuration: None,
             },
-            |service| service.done(),
+            |node| node.group.done(),
         ))
     })
     .await

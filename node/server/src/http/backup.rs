@@ -13,7 +13,10 @@ use super::{
     admin::{BODY, answer, led},
     body,
 };
-use crate::backup::{Mode, lineage};
+use crate::{
+    backup::{Mode, lineage},
+    group,
+};
 
 pub(super) fn routes() -> Router<Front> {
     let restore =
@@ -27,15 +30,18 @@ pub(super) fn routes() -> Router<Front> {
 }
 
 async fn backup(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |service, bytes, _| async move {
-        Ok(service.backups.request(body::json(&bytes)?)?)
+    led(front, request, BODY, |node, bytes, _| async move {
+        Ok(node.backups.request(body::json(&bytes)?)?)
     })
     .await
 }
 
 async fn restore(State(front): State<Front>, request: Request, mode: Mode) -> Response {
     answer(front, request, BODY, |front, bytes, _| async move {
-        Ok(front.service()?.restore(body::json(&bytes)?, mode)?)
+        let node = front.node()?;
+        Ok(node
+            .backups
+            .restore(&node.group, body::json(&bytes)?, mode)?)
     })
     .await
 }
@@ -48,8 +54,8 @@ async fn archives(State(front): State<Front>, request: Request) -> Response {
 }
 
 async fn group_clock(State(front): State<Front>, request: Request) -> Response {
-    led(front, request, BODY, |service, bytes, deadline| async move {
-        service.clock(body::json(&bytes)?, deadline).await
+    led(front, request, BODY, |node, bytes, deadline| async move {
+        group::clock::status(&node.group, body::json(&bytes)?, deadline).await
     })
     .await
 }

@@ -19,16 +19,19 @@ use http::{HeaderValue, header::AUTHORIZATION, request::Parts};
 use super::{
     Front,
     access::RuleCache,
-    admin,
-    auth::{Api, Tokens, bearer},
-    body,
+    admin, body,
     hop::{self, Credentials},
     problem::{malformed, only},
 };
 use crate::{
+    config::UserSettings,
     env::Env,
     partition::read::watch::Allowed,
-    users::{ClaimRules, Issuer, User, UserSettings, dev, quota::Quotas},
+    users::{
+        ClaimRules, Issuer, User, dev,
+        quota::Quotas,
+        tokens::{Api, Tokens, bearer},
+    },
 };
 
 /// The admin port serves the client routes under this prefix.

@@ -30,9 +30,7 @@ use tower::ServiceExt;
 use tracing::Span;
 
 use super::{
-    Front, Verdict,
-    auth::Api,
-    batch,
+    Front, Stage, Verdict, batch,
     body::{self, Bound},
     callers::{self, Identity},
     cors, mutation, names,
@@ -42,10 +40,11 @@ use super::{
 };
 use crate::{
     env::{Fut, Mono},
-    group::service::Service,
     metrics::{CallKind, CallOutcome},
     net::{dial, share::Share},
     partition::write::route::Origin,
+    service::Components,
+    users::tokens::Api,
 };
 
 /// The maximum length of a function name.
@@ -175,9 +174,14 @@ pub(super) struct Call {
 
 impl Call {
     fn is_local(&self) -> Result<bool, Box<Problem>> {
-        match &*self.front.0.service.load() {
-            Some(service) => is_local(&self.front, service, &self.partition, &self.parts.headers),
-            None => self.service().map(|_| false),
+        match &**self.front.0.stage.load() {
+            Stage::Running(running) => is_local(
+                &self.front,
+                &running.components,
+                &self.partition,
+                &self.parts.headers,
+            ),
+            _ => self.node().map(|_| false),
         }
     }
 
@@ -188,11 +192,11 @@ impl Call {
                 .headers
                 .insert(standard::AUTHORIZATION, credentials);
         }
-        let service = self.service()?;
+        let node = self.node()?;
         let (bytes, _share) = self.body(std::mem::take(body)).await?;
         *body = Body::from(bytes.clone());
         let proxy = Proxy {
-            service: &service,
+            node: &node,
             partition: &self.partition,
             api: Api::Client,
             parts: &self.parts,
@@ -209,9 +213,9 @@ impl Call {
         if response.status() != StatusCode::OK {
             return Ok(Some(response));
         }
-        let free = service.groups.stream_permits.available_permits() as u64;
+        let free = node.cluster.groups.stream_permits.available_permits() as u64;
         let caller = self.identity.caller();
-        let claim = (service.watches).claim_proxied(&self.partition, &caller, free + 1)?;
+        let claim = (node.watches).claim_proxied(&self.partition, &caller, free + 1)?;
         Ok(Some(response.map(|body| {
             Body::from_stream(body.into_data_stream().inspect(move |_| {
                 let _held = &claim;
@@ -243,8 +247,8 @@ impl Call {
     /// The revision that a read must wait for, given the highest one that the client has seen.
     /// `flower dev` has no replica to lag behind, so a revision that it lacks comes from an
     /// earlier, discarded database and would never arrive.
-    pub(super) fn session_floor(&self, service: &Service, seen: Revision) -> Revision {
-        if self.front.0.settings.dev && seen > service.consensus.view().revision() {
+    pub(super) fn session_floor(&self, node: &Components, seen: Revision) -> Revision {
+        if self.front.0.settings.dev && seen > node.group.consensus.view().revision() {
             return Revision(0);
         }
         seen
@@ -274,14 +278,11 @@ impl Call {
             .transpose()
     }
 
-    /// The service, if this node is in a group.
-    pub(super) fn service(&self) -> Result<Arc<Service>, Box<Problem>> {
-        let service = match self.front.0.service.load_full() {
-            Some(service) => service,
-            None => Arc::new(self.front.service()?),
-        };
-        service.takes_part()?;
-        Ok(service)
+    /// The node's components, if it is in a group.
+    pub(super) fn node(&self) -> Result<Arc<Components>, Box<Problem>> {
+        let node = self.front.node()?;
+        node.group.takes_part()?;
+        Ok(node)
     }
 
     /// Gives the application's log lines this request's id and path.

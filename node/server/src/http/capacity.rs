@@ -1,5 +1,7 @@
 //! Admin routes for snapshot catch-up, compaction and the snapshot bandwidth limit.
 
+use std::sync::Arc;
+
 use axum::{
     extract::{Request, State},
     response::Response,
@@ -17,28 +19,23 @@ use super::{
     admin::{BODY, answer, internal, led},
     body,
 };
-use crate::group::service::Service;
+use crate::service::Components;
 
 pub(super) async fn catch_up(State(front): State<Front>, request: Request) -> Response {
-    led(
-        front,
-        request,
-        BODY,
-        |service, bytes, deadline| async move {
-            let call: OfMember = body::json(&bytes)?;
-            service.act_for(&call.fence, deadline).await?;
-            Ok(service.consensus.catch_up(&call).await?)
-        },
-    )
+    led(front, request, BODY, |node, bytes, deadline| async move {
+        let call: OfMember = body::json(&bytes)?;
+        node.group.act_for(&call.fence, deadline).await?;
+        Ok(node.group.consensus.catch_up(&call).await?)
+    })
     .await
 }
 
 pub(super) async fn compact(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, _| async move {
         let call: Compact = body::json(&bytes)?;
-        let service = addressed(&front, call.member)?;
-        let needed = service.capacity().compaction_needs_bytes;
-        let free = service.consensus.disk().free_bytes;
+        let node = addressed(&front, call.member)?;
+        let needed = node.capacity.report().compaction_needs_bytes;
+        let free = node.group.consensus.disk().free_bytes;
         if free < needed {
             let why = format!(
                 "compaction needs {} MiB for a second copy of the state, but the volume has {} \
@@ -49,7 +46,7 @@ pub(super) async fn compact(State(front): State<Front>, request: Request) -> Res
             return Err(Problem::new(409, code::UNSAFE, "Compaction refused", why).into());
         }
         // Compaction copies the last checkpoint, which should include recent deletions.
-        let consensus = &service.consensus;
+        let consensus = &node.group.consensus;
         consensus
             .checkpoint()
             .await
@@ -59,7 +56,7 @@ pub(super) async fn compact(State(front): State<Front>, request: Request) -> Res
             .schedule_compaction()
             .await
             .map_err(|error| internal(error.to_string()))?;
-        Ok(service.done())
+        Ok(node.group.done())
     })
     .await
 }
@@ -67,27 +64,27 @@ pub(super) async fn compact(State(front): State<Front>, request: Request) -> Res
 pub(super) async fn tune(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, _| async move {
         let call: Tune = body::json(&bytes)?;
-        let service = addressed(&front, call.member)?;
+        let node = addressed(&front, call.member)?;
         if !SNAPSHOT_BANDWIDTH.contains(&call.snapshot_bandwidth_bytes) {
             let (low, high) = SNAPSHOT_BANDWIDTH.into_inner();
             let why = format!("snapshotBandwidthBytes must be from {low} to {high}");
             return Err(Problem::new(400, wire::code::INVALID_ARGS, "Invalid request", why).into());
         }
-        service
+        node.group
             .consensus
             .set_snapshot_bandwidth(call.snapshot_bandwidth_bytes);
-        Ok(service.done())
+        Ok(node.group.done())
     })
     .await
 }
 
 /// The service, if this node is the member that the request names.
-fn addressed(front: &Front, member: MemberId) -> Result<Service, Box<Problem>> {
-    let service = front.service()?;
-    let me = service.consensus.me().member;
+fn addressed(front: &Front, member: MemberId) -> Result<Arc<Components>, Box<Problem>> {
+    let node = front.node()?;
+    let me = node.group.consensus.me().member;
     if member != me {
         let why = format!("the request is for member {member}; this is {me}");
         return Err(Problem::new(409, code::WRONG_MEMBER, "Wrong member", why).into());
     }
-    Ok(service)
+    Ok(node)
 }

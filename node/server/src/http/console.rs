@@ -27,8 +27,8 @@ use super::{
     problem::malformed,
 };
 use crate::{
-    cluster::groups::unavailable, env::Mono, group::service::Service,
-    partition::write::route::admin_address,
+    cluster::groups::unavailable, env::Mono, partition::write::route::admin_address,
+    service::Components,
 };
 
 macro_rules! embed {
@@ -122,15 +122,16 @@ struct Reports {
 async fn reports(State(front): State<Front>, request: Request) -> Response {
     let authorization = request.headers().get(header::AUTHORIZATION).cloned();
     answer(front, request, BODY, |front, _, _| async move {
-        let service = front.service()?;
-        let local = service
-            .status(front.verdict().reason())
+        let node = front.node()?;
+        let local = node
+            .status
+            .report(front.verdict().reason())
             .await
             .map_err(|fatal| Box::new(internal(fatal.to_string())))?;
         let relay = Relay {
-            service: &service,
+            node: &node,
             authorization,
-            deadline: service.env.clock.mono() + REPORT_TIMEOUT,
+            deadline: node.group.now() + REPORT_TIMEOUT,
         };
         let known = known_nodes(&local, front.0.settings.admin_above_peer);
         let nodes = known.into_iter().map(|(group, member, address)| {
@@ -178,14 +179,14 @@ async fn group_backup(State(front): State<Front>, request: Request) -> Response 
     let group = request.uri().path().rsplit('/').nth(1);
     let group = group.and_then(|group| group.parse().ok()).map(GroupId);
     answer(front, request, BODY, |front, body, deadline| async move {
-        let service = front.service()?;
-        let addresses = service.groups.addresses()?;
+        let node = front.node()?;
+        let addresses = node.cluster.groups.addresses()?;
         let registered = addresses.iter().find(|one| Some(one.group) == group);
         let registered = registered.ok_or_else(|| {
             malformed("no such group is registered; GET /v1/admin/groups lists the groups")
         })?;
         let relay = Relay {
-            service: &service,
+            node: &node,
             authorization,
             deadline,
         };
@@ -207,7 +208,7 @@ async fn group_backup(State(front): State<Front>, request: Request) -> Response 
 
 /// Calls other nodes with the caller's own credentials.
 struct Relay<'a> {
-    service: &'a Service,
+    node: &'a Components,
     authorization: Option<HeaderValue>,
     deadline: Mono,
 }
@@ -231,7 +232,12 @@ impl Relay<'_> {
             request = request.header(header::AUTHORIZATION, authorization);
         }
         let request = request.body(Full::new(body)).map_err(|_| silent())?;
-        let response = self.service.groups.forwarder.send(request, self.deadline);
+        let response = self
+            .node
+            .cluster
+            .groups
+            .forwarder
+            .send(request, self.deadline);
         let response = response.await.map_err(|_| silent())?;
         match response.status.is_success() {
             true => serde_json::from_slice(&response.body).map_err(|_| silent()),

@@ -9,13 +9,16 @@ use super::{
     Front,
     admin::{BODY, answer},
     body::{self, Bound},
+    partitions::tenant,
 };
 
 pub(super) async fn cell(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let ask = body::json(&bytes)?;
-        front.service_for(&uri)?.explain_cell(ask, deadline).await
+        tenant(&*front.node()?, &uri)?
+            .explain_cell(ask, deadline)
+            .await
     })
     .await
 }
@@ -29,7 +32,9 @@ pub(super) async fn query(State(front): State<Front>, request: Request) -> Respo
     let uri = request.uri().clone();
     answer(front, request, bound, |front, bytes, deadline| async move {
         let ask = body::json(&bytes)?;
-        front.service_for(&uri)?.explain_query(ask, deadline).await
+        tenant(&*front.node()?, &uri)?
+            .explain_query(ask, deadline)
+            .await
     })
     .await
 }

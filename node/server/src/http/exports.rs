@@ -18,12 +18,11 @@ use serde::Deserialize;
 use super::{
     Front,
     admin::{BODY, ESCAPED, LIMIT, led},
-    auth::Api,
     body::{self, Bound},
     partitions,
     problem::{malformed, respond, set},
 };
-use crate::group::service::Service;
+use crate::{service::Components, users::tokens::Api};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -43,9 +42,11 @@ pub(super) async fn export(State(front): State<Front>, request: Request) -> Resp
         let Query(wanted): Query<Wanted> =
             Query::try_from_uri(&parts.uri).map_err(|e| malformed(e.to_string()))?;
         let class = explain::class(wanted.read.as_deref()).map_err(malformed)?;
-        let service = front.service_for(&parts.uri)?;
-        require_scope(&service, &parts.uri).await?;
-        service.export(wanted.cells, class, deadline).await
+        let node = front.node()?;
+        require_scope(&node, &parts.uri).await?;
+        partitions::tenant(&node, &parts.uri)?
+            .export(wanted.cells, class, deadline)
+            .await
     };
     match opened.await {
         Err(problem) => respond(*problem, &id),
@@ -70,25 +71,22 @@ pub(super) async fn import(State(front): State<Front>, request: Request) -> Resp
         setting: "FLOWER_LIMIT_BUNDLE",
     };
     let uri = request.uri().clone();
-    led(
-        front,
-        request,
-        bound,
-        |service, bytes, deadline| async move {
-            let (call, lines) = split(&bytes)?;
-            if matches!(call.step, Step::Begin(_)) {
-                require_scope(&service, &uri).await?;
-            }
-            service.import(call, lines.into(), deadline).await
-        },
-    )
+    led(front, request, bound, |node, bytes, deadline| async move {
+        let (call, lines) = split(&bytes)?;
+        if matches!(call.step, Step::Begin(_)) {
+            require_scope(&node, &uri).await?;
+        }
+        partitions::tenant(&node, &uri)?
+            .import(call, lines.into(), deadline)
+            .await
+    })
     .await
 }
 
 /// Once named partitions exist, defaulting to `_` would make an export omit them, and an import
 /// put a tenant's rows in the wrong place and replace everyone's application.
-async fn require_scope(service: &Service, uri: &Uri) -> Result<(), Box<Problem>> {
-    if partitions::scope(uri)?.is_none() && service.has_named_partitions().await? {
+async fn require_scope(node: &Components, uri: &Uri) -> Result<(), Box<Problem>> {
+    if partitions::scope(uri)?.is_none() && node.deployer.has_named_partitions().await? {
         return Err(malformed(
             "this cluster has named partitions, and an export holds only one; choose it with \
              --partition NAME, or --partition _ for the default partition",

@@ -34,11 +34,11 @@ pub(super) async fn fork(State(front): State<Front>, request: Request) -> Respon
                 configuration: None,
             });
         }
-        let service = front.service()?;
-        let me = service.consensus.me();
+        let node = front.node()?;
+        let me = node.group.consensus.me();
         // A retry that arrives after the restart.
         if me.member == call.member && me.cluster() == Some(call.cluster) {
-            return Ok(service.done());
+            return Ok(node.group.done());
         }
         let why = "this node's data is not a copy; copy the data directory and start a node on \
                    it at another address first";

@@ -161,16 +161,18 @@ impl Front {
                 Verdict::NotReady("its data is a copy from another address".into())
             }
             Stage::Broken(_) => Verdict::NotReady("data is unreadable".into()),
-            Stage::Running(service) => {
-                let report = service.consensus.summary();
+            Stage::Running(running) => {
+                let node = &running.components;
+                let report = node.group.consensus.summary();
                 let now = inner.env.clock.mono();
-                let confirmed = service.consensus.contact().map(|one| one.committed);
+                let confirmed = node.group.consensus.contact().map(|one| one.committed);
                 let progress = lag.progress(now, report.positions, confirmed);
                 *inner.lag_seconds.lock() = Some(progress.lag.as_secs_f64());
-                match service.consensus.hangs() {
+                match node.group.consensus.hangs() {
                     true => Verdict::NotReady("the volume is not responding".into()),
                     false
-                        if report.lifecycle == Lifecycle::Member && service.awaits_addresses() =>
+                        if report.lifecycle == Lifecycle::Member
+                            && node.cluster.awaits_addresses() =>
                     {
                         Verdict::NotReady("waiting for group 0 to register this group".into())
                     }
@@ -196,10 +198,10 @@ impl Front {
         if let Some(fatal) = self.0.env.tasks.failure() {
             return Err(fatal.to_string());
         }
-        let Some(service) = self.running() else {
+        let Some(node) = self.running() else {
             return Ok(());
         };
-        let asked = service.router.writer().in_flight(bytes::Bytes::new());
+        let asked = node.group.router.writer().in_flight(bytes::Bytes::new());
         match self.0.env.within(ALIVE_LIMIT, asked).await {
             Some(_) => Ok(()),
             None => Err(format!(

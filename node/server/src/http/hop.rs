@@ -5,7 +5,7 @@ use hmac::{Hmac, Mac};
 use http::HeaderValue;
 use sha2::Sha256;
 
-use super::auth::{Api, Tokens};
+use crate::users::tokens::{Api, Tokens};
 
 pub(super) const SCHEME: &str = "Flower-Hop ";
 

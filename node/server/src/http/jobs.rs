@@ -4,20 +4,20 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::{jobs::Selection, wire::ReadClass};
+use flower_api::jobs::Selection;
 use flower_engine::jobs::Command;
 
 use super::{
     Front,
     admin::{BODY, answer, led},
     body,
+    partitions::tenant,
 };
 
 pub(super) async fn summaries(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
     answer(front, request, BODY, |front, _, deadline| async move {
-        let service = front.service_for(&uri)?;
-        service.job_summaries(&*service.partition_view(ReadClass::Fresh, deadline).await?.0)
+        tenant(&*front.node()?, &uri)?.job_summaries(deadline).await
     })
     .await
 }
@@ -25,8 +25,7 @@ pub(super) async fn summaries(State(front): State<Front>, request: Request) -> R
 pub(super) async fn list(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
     answer(front, request, BODY, |front, bytes, deadline| async move {
-        front
-            .service_for(&uri)?
+        tenant(&*front.node()?, &uri)?
             .list_jobs(body::json(&bytes)?, deadline)
             .await
     })
@@ -42,15 +41,11 @@ pub(super) async fn retry(State(front): State<Front>, request: Request) -> Respo
 }
 
 async fn change(front: Front, request: Request, command: fn(Selection) -> Command) -> Response {
-    led(
-        front,
-        request,
-        BODY,
-        |service, bytes, deadline| async move {
-            service
-                .change_jobs(command(body::json(&bytes)?), deadline)
-                .await
-        },
-    )
+    let uri = request.uri().clone();
+    led(front, request, BODY, |node, bytes, deadline| async move {
+        tenant(&node, &uri)?
+            .change_jobs(command(body::json(&bytes)?), deadline)
+            .await
+    })
     .await
 }

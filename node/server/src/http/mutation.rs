@@ -30,7 +30,7 @@ use super::{
     problem::{malformed, respond, set, set_text, set_unique},
 };
 use crate::{
-    group::service::Found,
+    group::Found,
     metrics::CallKind,
     net::{dial, scoped::scoped},
     partition::write::{
@@ -72,18 +72,18 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
     }
     let (args, share) = args::read(&call, body).await?;
     let fingerprint = fingerprint(&call, &name, &args)?;
-    let service = call.service()?;
+    let node = call.node()?;
     let scope = Scope {
         partition: call.partition.name().to_owned(),
         subject: call.identity.subject().to_owned(),
     };
     let minted = call.parts.headers.contains_key(names::KEY_MINTED);
-    if service.router.leads()
-        && let Some(full) = service.storage_full()
+    if node.group.router.leads()
+        && let Some(full) = node.group.storage_full()
     {
         // A retry still gets the first call's outcome, since replaying writes nothing.
         let deadline = call.origin().deadline;
-        if minted || service.receipt(&scope, &key, deadline).await? == Found::Nothing {
+        if minted || node.group.receipt(&scope, &key, deadline).await? == Found::Nothing {
             return Err(Box::new(full));
         }
     }
@@ -97,7 +97,7 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
         caller,
     };
     let origin = call.origin();
-    let routed = pin!(service.router.mutate(wanted, &share, &origin));
+    let routed = pin!(node.group.router.mutate(wanted, &share, &origin));
     match scoped(call.log_scope(), routed).await? {
         Routed::There(answer) => match refusal(&answer) {
             Some(problem) => Err(problem),
@@ -178,16 +178,16 @@ async fn run_receipt(call: Call, _: Body) -> HandlerResult {
         partition: call.partition.name().to_owned(),
         subject: call.identity.subject().to_owned(),
     };
-    let service = call.service()?;
+    let node = call.node()?;
     let origin = call.origin();
     let deadline = origin.deadline;
-    let (leader, asked) = (service.clone(), key.clone());
+    let (leader, asked) = (node.clone(), key.clone());
     let here = move || -> crate::env::Fut<'static, _> {
-        let (service, scope, key) = (leader.clone(), scope.clone(), asked.clone());
-        Box::pin(async move { service.receipt(&scope, &key, deadline).await })
+        let (node, scope, key) = (leader.clone(), scope.clone(), asked.clone());
+        Box::pin(async move { node.group.receipt(&scope, &key, deadline).await })
     };
     let path = call.parts.uri.path();
-    match service.router.read(path, &origin, here).await? {
+    match node.group.router.read(path, &origin, here).await? {
         Err(answer) => Ok(passed_on(answer)),
         Ok(found) => {
             let mut response = match found {

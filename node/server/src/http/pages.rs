@@ -9,8 +9,7 @@ use std::net::IpAddr;
 use flower_api::wire::{Problem, code};
 use http::{header, uri::Authority};
 
-use super::auth::Api;
-use crate::config::CorsOrigins;
+use crate::{config::CorsOrigins, users::tokens::Api};
 
 /// The `Origin` and `Host` policy of a port without tokens.
 #[derive(Debug, Clone)]

@@ -15,15 +15,16 @@ use http::Uri;
 use super::{
     Front,
     admin::{BODY, ESCAPED, LIMIT, answer, led, origin},
-    auth::Api,
     body::{self, Bound},
     problem::respond,
     proxy::{Proxy, is_local},
 };
 use crate::{
-    cluster::{groups::Loss, rpc},
-    group::service::Service,
+    cluster::{Loss, rpc},
+    group::Tenant,
     partition,
+    service::Components,
+    users::tokens::Api,
 };
 
 /// The routes that every node serves itself.
@@ -45,14 +46,12 @@ pub(super) fn scope(uri: &Uri) -> Result<Option<Partition>, Box<Problem>> {
     name.map(partition::parse).transpose()
 }
 
-impl Front {
-    /// The service, set to the partition of an admin path.
-    pub(super) fn service_for(&self, uri: &Uri) -> Result<Service, Box<Problem>> {
-        let mut service = self.service()?;
-        service.partition = scope(uri)?.unwrap_or_default();
-        Ok(service)
-    }
+/// The partition that an admin path applies to.
+pub(super) fn tenant<'a>(node: &'a Components, uri: &Uri) -> Result<Tenant<'a>, Box<Problem>> {
+    Ok(Tenant::new(&node.group, scope(uri)?.unwrap_or_default()))
+}
 
+impl Front {
     /// The limit of a body that may hold a bundle and a batch of records.
     fn largest_body(&self) -> Bound {
         Bound {
@@ -70,9 +69,9 @@ pub(super) async fn route(State(front): State<Front>, request: Request, next: Ne
     let deadline = front.0.env.clock.mono() + LIMIT;
     let proxied = async {
         front.authenticate(Api::Admin, &parts.headers)?;
-        let service = &front.service_for(&parts.uri)?;
-        let partition = &service.partition;
-        if is_local(&front, service, partition, &parts.headers)? {
+        let node = &*front.node()?;
+        let partition = &scope(&parts.uri)?.unwrap_or_default();
+        if is_local(&front, node, partition, &parts.headers)? {
             return Ok(None);
         }
         let bytes = body::read(
@@ -84,7 +83,7 @@ pub(super) async fn route(State(front): State<Front>, request: Request, next: Ne
         .await?;
         body = Body::from(bytes.clone());
         Proxy {
-            service,
+            node,
             partition,
             api: Api::Admin,
             parts: &parts,
@@ -104,7 +103,7 @@ pub(super) async fn route(State(front): State<Front>, request: Request, next: Ne
 
 async fn list(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, _, _| async move {
-        front.service()?.list_partitions().await
+        front.node()?.cluster.placements().list().await
     })
     .await
 }
@@ -112,7 +111,12 @@ async fn list(State(front): State<Front>, request: Request) -> Response {
 async fn create(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
-        front.service()?.create_partition(call, deadline).await
+        front
+            .node()?
+            .cluster
+            .placements()
+            .create(call, deadline)
+            .await
     })
     .await
 }
@@ -120,7 +124,12 @@ async fn create(State(front): State<Front>, request: Request) -> Response {
 async fn delete(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
-        front.service()?.delete_partition(call, deadline).await
+        front
+            .node()?
+            .cluster
+            .placements()
+            .delete(call, deadline)
+            .await
     })
     .await
 }
@@ -128,14 +137,19 @@ async fn delete(State(front): State<Front>, request: Request) -> Response {
 async fn relocate(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
-        front.service()?.move_partition(call, deadline).await
+        front
+            .node()?
+            .cluster
+            .placements()
+            .relocate(call, deadline)
+            .await
     })
     .await
 }
 
 async fn groups(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, _, _| async move {
-        front.service()?.groups.addresses()
+        front.node()?.cluster.groups.addresses()
     })
     .await
 }
@@ -150,23 +164,19 @@ pub(super) async fn accept_loss(State(front): State<Front>, request: Request) ->
 
 async fn register(front: Front, request: Request, loss: Loss) -> Response {
     let bound = Bound { bytes: MIB, ..BODY };
-    led(
-        front,
-        request,
-        bound,
-        |service, bytes, deadline| async move {
-            service
-                .set_groups(body::json(&bytes)?, loss, deadline)
-                .await
-        },
-    )
+    led(front, request, bound, |node, bytes, deadline| async move {
+        node.cluster
+            .registrar()
+            .set_groups(body::json(&bytes)?, loss, deadline)
+            .await
+    })
     .await
 }
 
 async fn internal(State(front): State<Front>, request: Request) -> Response {
     let ((origin, request), bound) = (origin(&front, request), front.largest_body());
     answer(front, request, bound, |front, bytes, _| async move {
-        front.service()?.serve_peer(&bytes, &origin).await
+        front.node()?.cluster.serve_peer(&bytes, &origin).await
     })
     .await
 }

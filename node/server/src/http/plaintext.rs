@@ -18,8 +18,10 @@ use flower_api::{
 use hyper_util::server::graceful::GracefulConnection;
 use tokio_util::sync::CancellationToken;
 
-use super::auth::Api;
-use crate::{env::Env, net::tls::Tls};
+use crate::{
+    env::{Env, tls::Tls},
+    users::tokens::Api,
+};
 
 /// How long requests and watches may continue on a connection that is being closed.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);

@@ -15,17 +15,16 @@ use http::{HeaderMap, HeaderName, Request, StatusCode, header as standard, reque
 use http_body_util::{BodyExt, Full, Limited};
 
 use super::{
-    Front, Verdict,
-    auth::Api,
-    names,
+    Front, Verdict, names,
     problem::{not_ready, set},
 };
 use crate::{
     cluster::groups::{Contact, unavailable},
     env::Mono,
-    group::service::Service,
     net::{dial::BufferedResponse, forward::NoAnswer},
     partition::write::route::{doubtful, still},
+    service::Components,
+    users::tokens::Api,
 };
 
 /// Marks a proxied request. Its value is the cluster id.
@@ -53,16 +52,17 @@ type Result<T> = std::result::Result<T, Box<Problem>>;
 /// Whether this node handles the request itself.
 pub(super) fn is_local(
     front: &Front,
-    service: &Service,
+    node: &Components,
     partition: &Partition,
     headers: &HeaderMap,
 ) -> Result<bool> {
-    let serves = service.serves(partition)?;
+    let serves = node.cluster.serves(partition)?;
     let Some(cluster) = headers.get(PROXIED_BY) else {
         // A follower has already routed the request, and its handler checks ownership again.
         return Ok(serves || (headers.contains_key(names::FORWARDED_BY) && !partition.is_root()));
     };
-    if service
+    if node
+        .group
         .consensus
         .me()
         .cluster()
@@ -72,7 +72,7 @@ pub(super) fn is_local(
             "a group address leads to a node of another cluster; register the groups again",
         ));
     }
-    service.check_registered()?;
+    node.cluster.check_registered()?;
     match &**front.0.verdict.load() {
         // The Service would not have chosen this node either.
         Verdict::NotReady(why) => Err(not_ready(format!("the node is not ready: {why}"))),
@@ -83,7 +83,7 @@ pub(super) fn is_local(
 
 /// An authenticated request for a partition that this group does not serve.
 pub(super) struct Proxy<'a> {
-    pub service: &'a Service,
+    pub node: &'a Components,
     pub partition: &'a Partition,
     pub api: Api,
     pub parts: &'a Parts,
@@ -111,16 +111,16 @@ impl Proxy<'_> {
     /// Waits out a move, and tries the group's other nodes if one is down.
     pub async fn run(self) -> Result<Option<Response>> {
         let Self {
-            service,
+            node,
             partition,
             deadline,
             ..
         } = self;
         let (mut attempts, mut pause) = (Attempts::default(), Duration::ZERO);
         let problem = loop {
-            let attempt = match service.locate(partition, deadline).await {
-                Ok(group) if group != service.group() => self.attempt(group, &mut attempts).await,
-                Ok(_) if !service.serves(partition)? => Ok(Attempt::Retry(partition.moving())),
+            let attempt = match node.cluster.locate(partition, deadline).await {
+                Ok(group) if group != node.group.id() => self.attempt(group, &mut attempts).await,
+                Ok(_) if !node.cluster.serves(partition)? => Ok(Attempt::Retry(partition.moving())),
                 // The local handler would not know of the earlier attempt.
                 Ok(_) if attempts.uncertain => Err(partition.moving()),
                 Ok(_) => return Ok(None),
@@ -129,8 +129,8 @@ impl Proxy<'_> {
             };
             match attempt {
                 Ok(Attempt::Done(response)) => return Ok(Some(response)),
-                Ok(Attempt::Retry(_)) if service.env.clock.mono() + pause + MARGIN < deadline => {
-                    service.env.sleep(pause).await;
+                Ok(Attempt::Retry(_)) if node.group.now() + pause + MARGIN < deadline => {
+                    node.group.env.sleep(pause).await;
                     pause = (pause * 3 / 2).clamp(PAUSE, MAX_PAUSE);
                 }
                 Ok(Attempt::Retry(problem)) | Err(problem) => break problem,
@@ -140,7 +140,7 @@ impl Proxy<'_> {
     }
 
     async fn attempt(&self, group: GroupId, attempts: &mut Attempts) -> Result<Attempt> {
-        let groups = &self.service.groups;
+        let groups = &self.node.cluster.groups;
         let contact = groups.contact(group, &groups.addresses()?)?;
         let path = self.parts.uri.path();
         let streams = match self.api {
@@ -205,8 +205,8 @@ impl Proxy<'_> {
             .uri
             .path_and_query()
             .map_or("/", |path| path.as_str());
-        let left = (self.deadline - self.service.env.clock.mono()).saturating_sub(MARGIN);
-        let cluster = self.service.consensus.me().cluster().map(|id| id.0);
+        let left = (self.deadline - self.node.group.now()).saturating_sub(MARGIN);
+        let cluster = self.node.group.consensus.me().cluster().map(|id| id.0);
         let mut request = Request::builder()
             .method(&self.parts.method)
             .uri(format!("http://{address}{path}"))
@@ -228,12 +228,8 @@ impl Proxy<'_> {
         &self,
         request: Request<Full<Bytes>>,
     ) -> Result<std::result::Result<Response, Sent>> {
-        let Service {
-            groups,
-            watches,
-            env,
-            ..
-        } = self.service;
+        let (groups, watches) = (&self.node.cluster.groups, &self.node.watches);
+        let env = &self.node.group.env;
         let permit = groups
             .stream_permits
             .clone()
@@ -275,7 +271,11 @@ impl Proxy<'_> {
     }
 
     fn done(&self, group: GroupId, mut response: Response) -> Attempt {
-        self.service.groups.proxied.fetch_add(1, Ordering::Relaxed);
+        self.node
+            .cluster
+            .groups
+            .proxied
+            .fetch_add(1, Ordering::Relaxed);
         let headers = response.headers_mut();
         for name in [
             standard::CONNECTION,

@@ -45,15 +45,18 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
             canonical(&args).map_err(|why| malformed(format!("the arguments are wrong: {why}")))?
         }
     };
-    let service = call.service()?;
+    let node = call.node()?;
     if let ReadClass::Session { min } = &mut class {
-        *min = call.session_floor(&service, *min);
+        *min = call.session_floor(&node, *min);
     }
     let key = Key::new(&call.partition, &name, args).for_caller(call.identity.caller());
-    let answer = match service.reader.cached(&call.partition, &key, class) {
+    let answer = match node.group.reader.cached(&call.partition, &key, class) {
         Some(answer) => answer,
         None => {
-            let query = service.reader.query_key(&key, &share, class, call.deadline);
+            let query = node
+                .group
+                .reader
+                .query_key(&key, &share, class, call.deadline);
             scoped(call.log_scope(), Box::pin(query).as_mut()).await?
         }
     };

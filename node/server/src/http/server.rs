@@ -33,16 +33,15 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    auth::Api,
     connection_table::{ConnectionSlot, ConnectionTable},
     head_timer::{HEADER_LIMIT, HeadTimer},
     plaintext::Plaintext,
     unread::{Reader, Unread},
 };
 use crate::{
-    env::{ByteStream, Env, Fatal, Fut, Listener},
-    group::service::ServeSettings,
-    net::tls::Accepted,
+    config::ServeSettings,
+    env::{ByteStream, Env, Fatal, Fut, Listener, tls::Accepted},
+    users::tokens::Api,
 };
 
 /// Concurrent streams per HTTP/2 connection.

@@ -17,7 +17,7 @@ use super::{
     admin::{BODY, answer, bundle_bound, led},
     body,
 };
-use crate::group::deploy::Reach;
+use crate::cluster::Reach;
 
 pub(super) fn routes() -> Router<Front> {
     Router::new()
@@ -28,28 +28,26 @@ pub(super) fn routes() -> Router<Front> {
 
 async fn list(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, _, deadline| async move {
-        front.service()?.deployments(deadline).await
+        front.node()?.deployer.deployments(deadline).await
     })
     .await
 }
 
 async fn stage(State(front): State<Front>, request: Request) -> Response {
     let bound = bundle_bound(&front);
-    led(front, request, bound, |service, bytes, deadline| async move { service.stage(body::json(&bytes)?, deadline).await }).await
+    led(front, request, bound, |node, bytes, deadline| async move {
+        node.deployer.stage(body::json(&bytes)?, deadline).await
+    })
+    .await
 }
 
 async fn activate(State(front): State<Front>, request: Request) -> Response {
     let reach = reach(request.uri());
-    led(
-        front,
-        request,
-        BODY,
-        |service, bytes, deadline| async move {
-            service
-                .activate(reach?, body::json(&bytes)?, deadline)
-                .await
-        },
-    )
+    led(front, request, BODY, |node, bytes, deadline| async move {
+        node.deployer
+            .activate(reach?, body::json(&bytes)?, deadline)
+            .await
+    })
     .await
 }
 

@@ -44,34 +44,35 @@ pub(super) async fn change(State(front): State<Front>, request: Request) -> Resp
 
 async fn run_open(call: Call, body: Body) -> HandlerResult {
     reject_url_arguments(&call)?;
-    let service = call.service()?;
-    if service.watches.is_closing() {
+    let node = call.node()?;
+    if node.watches.is_closing() {
         return Err(Box::new(watch::stopping()));
     }
     let allowed = call.identity.admit_watch(&call.front, &call.parts)?;
-    let from = call.session_floor(&service, last_event(&call)?);
+    let from = call.session_floor(&node, last_event(&call)?);
     let (bytes, _share) = call.body(body).await?;
     let wanted: Open = body::json(&bytes)?;
     // Parsed queries take many times their size in the body, so check the count before waiting.
-    service.watches.takes(wanted.queries.len())?;
+    node.watches.takes(wanted.queries.len())?;
     // A stream that could deliver nothing takes neither a slot nor a turn to open.
     if let Some(denial) = call.denial(&access::Wanted::Watch(&wanted.queries))? {
         return Err(denial);
     }
     let caller = call.identity.caller();
-    if let Err(wait) = service.watches.admit_caller(&caller) {
+    if let Err(wait) = node.watches.admit_caller(&caller) {
         return Ok(too_many(wait, &call.id));
     }
     let asks = asks(&call.partition, &caller, &wanted.queries, true)?;
     // A client never sees an earlier revision than before, on any node.
     let class = ReadClass::Session { min: from };
-    let view = service
+    let view = node
+        .group
         .reader
         .view_of(&call.partition, class, call.deadline)
         .await?;
-    service.queries.deployment_of(&call.partition, &view)?;
+    node.group.queries.deployment_of(&call.partition, &view)?;
     drop(view);
-    let (id, stream) = service.watches.open_in(
+    let (id, stream) = node.watches.open_in(
         (call.partition.clone(), caller),
         Wanted {
             asks,
@@ -100,14 +101,14 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
     let id = call.last_segment()?;
     let id: WatchId = id.parse().map_err(|_| Box::new(watch::gone()))?;
     let (bytes, _share) = call.body(body).await?;
-    let service = call.service()?;
+    let node = call.node()?;
     // The member that serves the watch parses the request, where it blocks nothing else.
-    if id.member != service.consensus.me().member {
+    if id.member != node.group.consensus.me().member {
         return pass_on(&call, id, bytes).await;
     }
     let change: Change = body::json(&bytes)?;
     let caller = call.identity.caller();
-    let opener = service
+    let opener = node
         .watches
         .opener(id, &call.partition)
         .filter(|opener| *opener == caller);
@@ -122,7 +123,7 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
         return Err(Box::new(watch::gone()));
     }
     let remove: Vec<Arc<str>> = change.remove.iter().map(|id| id.as_str().into()).collect();
-    let queries = service.watches.change(id, &remove, &add)?;
+    let queries = node.watches.change(id, &remove, &add)?;
     let patched = Patched {
         watch: id.to_string(),
         queries,
@@ -146,15 +147,16 @@ fn reject_url_arguments(call: &Call) -> Result<(), Box<Problem>> {
 /// Forwards the request to the member that serves the watch.
 async fn pass_on(call: &Call, id: WatchId, bytes: Bytes) -> HandlerResult {
     let origin = call.origin();
-    let service = call.service()?;
+    let node = call.node()?;
     if origin.forwarded {
         return Err(Box::new(watch::gone()));
     }
-    let Some(address) = service.consensus.client_address(id.member).await else {
+    let Some(address) = node.group.consensus.client_address(id.member).await else {
         return Err(Box::new(watch::gone()));
     };
     let path = call.parts.uri.path();
-    let sent = service
+    let sent = node
+        .group
         .router
         .pass_on(&Method::PATCH, path, &origin, &address, bytes)
         .await;

@@ -6,18 +6,17 @@ use std::{net::SocketAddr, sync::Arc, time::Duration};
 use flower_api::sizing::MemoryPlan;
 
 use crate::{
-    config::WriteOptions,
+    capacity::limits::{self, Policy},
+    config::{ServeSettings, WriteOptions},
+    consensus::node::{Node, NodeSettings},
     env::{Env, Fatal},
-    group::service::{ServeSettings, Service},
-    host::footprint::Meter,
-    http::{
-        Front,
-        auth::{Api, Tokens},
-    },
+    group::Group,
+    host::{Host, footprint::Meter},
+    http::Front,
     metrics::Metrics,
+    service::{Components, Service},
+    users::tokens::{Api, Tokens},
 };
-
-use super::lifecycle::{Node, NodeSettings};
 
 /// How long calls may still run once the ports are closing.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
@@ -83,17 +82,8 @@ impl Running {
         }
         let node = Node::open(env, parts.node).await?;
         let service = node.consensus().map(|consensus| {
-            let (metrics, meter) = (&parts.metrics, parts.meter);
-            let (serve, plan) = (parts.serve, parts.plan);
-            Service::start_with(
-                env,
-                consensus,
-                (serve, options),
-                &name,
-                metrics,
-                meter,
-                plan,
-            )
+            let group = Group::start(env, consensus, parts.serve, options, &name, &parts.metrics);
+            Service::new(Components::start(group, parts.meter, parts.plan))
         });
         if let Some(copied) = node.copied() {
             front.allow_fork(copied.clone());
@@ -138,6 +128,14 @@ impl Running {
         self.admin
     }
 
+    /// Keeps the caches within the memory limit. Returns when that takes a restart.
+    pub async fn follow_limits(&self, host: &Host, policy: Policy) {
+        match &self.service {
+            Some(service) => limits::follow(&service.components.capacity, host, policy).await,
+            None => std::future::pending().await,
+        }
+    }
+
     /// Shuts down gracefully: transfers leadership, drains clients and calls, then makes all
     /// applied entries durable.
     ///
@@ -147,7 +145,7 @@ impl Running {
         self.front.prepare_stop().await;
         self.front.close(CLOSE_LIMIT).await;
         if let Some(service) = &self.service {
-            service.backups.flush().await;
+            service.components.backups.flush().await;
         }
         match self.node.consensus() {
             Some(consensus) => consensus.shutdown().await?,

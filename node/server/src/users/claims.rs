@@ -5,7 +5,7 @@ use std::fmt::Write;
 use flower_api::PartitionId;
 use serde_json::{Map, Value};
 
-use super::ProviderOptions;
+use crate::config::ProviderOptions;
 
 type Claims = Map<String, Value>;
 

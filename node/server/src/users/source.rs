@@ -7,10 +7,14 @@ use flower_api::wire::{Problem, code};
 use tokio::sync::{Notify, watch};
 
 use super::{
-    ClaimRules, JwtSettings, KeySource, User, dev, keys,
+    ClaimRules, User, dev, keys,
     verify::{Rejection, Verifier},
 };
-use crate::{env::Env, host::Host, net::tls::files::install_provider};
+use crate::{
+    config::{JwtSettings, KeySource},
+    env::{Env, tls::files::install_provider},
+    host::Host,
+};
 
 /// How long a key stays valid after its removal from a JWKS endpoint.
 const REFRESH: Duration = Duration::from_secs(300);

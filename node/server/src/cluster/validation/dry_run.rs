@@ -16,10 +16,8 @@ use flower_engine::{
 };
 use flower_store::StateView;
 
-use crate::{
-    cluster::Result, group::service::Service, partition::read::shared::evaluation::read_stamp,
-    workers::Isolates,
-};
+use super::Validator;
+use crate::{cluster::Result, partition::read::shared::evaluation::read_stamp, workers::Isolates};
 
 /// The most backfill output that is kept. Beyond it, derived values are not evaluated, and
 /// duplicates need a search of their own.
@@ -112,7 +110,7 @@ impl DryRun {
     }
 }
 
-impl Service {
+impl Validator {
     /// Plans the deployment. Returns its backfill, if it needs one.
     pub(super) async fn plan_dry_run(
         &self,
@@ -125,8 +123,8 @@ impl Service {
             let manifest = target.manifest.clone();
             deploy::plan_deployment(&*view, &target.source, manifest, None, revision)
         };
-        let deadline = self.env.clock.mono() + WORKER_WAIT;
-        match self.workers.build(deadline, plan).await? {
+        let deadline = self.group.now() + WORKER_WAIT;
+        match self.group.workers.build(deadline, plan).await? {
             Ok(planned) => Ok(Ok(planned.building.then(|| DryRun {
                 base,
                 plan: Arc::new(planned.patch),
@@ -136,7 +134,7 @@ impl Service {
                 revision,
             }))),
             Err(DeployError::Refused(why)) => Ok(Err(why.join("; "))),
-            Err(DeployError::Storage(error)) => self.stored(Err(error)),
+            Err(DeployError::Storage(error)) => self.group.stored(Err(error)),
         }
     }
 
@@ -147,11 +145,12 @@ impl Service {
         target: &Arc<Deployment>,
         is_wanted: impl Fn() -> bool,
     ) -> Result<Verdict<()>> {
-        let group = self.consensus.view();
+        let group = self.group.consensus.view();
         let (view, revision) = (partition.view(group.clone()), next_revision(&group));
         // A rollout skips the same partitions.
-        if self.stored(partition.refusal(&*group))?.is_some()
+        if self.group.stored(partition.refusal(&*group))?.is_some()
             || self
+                .group
                 .stored(view.get(Space::Meta, meta::IMPORTING))?
                 .is_some()
         {
@@ -163,15 +162,15 @@ impl Service {
         };
         let mut rows = ROWS;
         while is_wanted() {
-            let stamp = read_stamp(&self.env, "dry run", Revision(run.revision.0 + 1));
+            let stamp = read_stamp(&self.group.env, "dry run", Revision(run.revision.0 + 1));
             let attempt = run.clone();
             let step = move |isolates: &mut Isolates, deadline: &Deadline| {
                 attempt.step(rows, stamp, isolates, deadline)
             };
-            let deadline = self.env.clock.mono() + WORKER_WAIT;
-            let step = match self.workers.build(deadline, step).await {
+            let deadline = self.group.now() + WORKER_WAIT;
+            let step = match self.group.workers.build(deadline, step).await {
                 Err(problem) if problem.code == code::BUDGET => Step::TooLarge(problem),
-                step => self.stored(step?)?,
+                step => self.group.stored(step?)?,
             };
             match step {
                 Step::Continue(next) => (run, rows) = (next, ROWS.min(2 * rows)),
@@ -191,13 +190,13 @@ impl Service {
     ) -> Result<Verdict<()>> {
         let view: Arc<dyn View> = Arc::new(Overlay::new(run.base, vec![run.plan]));
         drop(run.output);
-        let build = self.stored(deploy::pending(&*view))?;
+        let build = self.group.stored(deploy::pending(&*view))?;
         let mut next = build.as_ref().map(DuplicateSearch::new);
         while let Some(mut search) = next.filter(|search| !search.is_done() && is_wanted()) {
-            let (view, deadline) = (view.clone(), self.env.clock.mono() + WORKER_WAIT);
+            let (view, deadline) = (view.clone(), self.group.now() + WORKER_WAIT);
             let step = move |_: &mut Isolates, _: &Deadline| (search.step(&*view), search);
-            let (found, search) = self.workers.build(deadline, step).await?;
-            if let Some(why) = self.stored(found)? {
+            let (found, search) = self.group.workers.build(deadline, step).await?;
+            if let Some(why) = self.group.stored(found)? {
                 return Ok(Err(why));
             }
             next = Some(search);

@@ -20,6 +20,7 @@ use rand::{SeedableRng, rngs::StdRng};
 use crate::{
     consensus::{
         Consensus, ConsensusSettings, FixedSecrets, ProposeError, Timing,
+        node::{Node, NodeSettings},
         recovery::{asking, recover::question},
         snapshot::transfer,
         transport::{
@@ -29,7 +30,6 @@ use crate::{
         types::WireVote,
     },
     env::{Env, Mono, Net, RealNet},
-    server::lifecycle::{Node, NodeSettings},
 };
 
 /// A node with its own directory, which survives restarts.

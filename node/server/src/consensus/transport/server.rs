@@ -10,8 +10,7 @@ use std::{
     time::Duration,
 };
 
-use flower_api::limits;
-use flower_api::tls::Mode;
+use flower_api::{limits, tls::Mode};
 use flower_store::{
     LogRecord,
     sabotage::{Break, is_broken},
@@ -26,8 +25,18 @@ use openraft::{
     },
 };
 use parking_lot::Mutex;
-use tokio::{io::ReadHalf, io::WriteHalf, sync::Semaphore};
+use tokio::{
+    io::{ReadHalf, WriteHalf},
+    sync::Semaphore,
+};
 
+use super::{
+    handshake::{self, HandshakeError, Hello, PROBE, Refusal, Welcome, level_of},
+    links::{CONNECT_LIMIT, Links, Stream, transit},
+    wire::{
+        Append, AppendOutcome, Purpose, Request, Response, TransferRefusal, read_frame, write_frame,
+    },
+};
 use crate::{
     consensus::{
         Raft, Timing,
@@ -38,16 +47,7 @@ use crate::{
         ticks,
         types::{WireVote, decode, encode, entry, log_id, position},
     },
-    env::{Env, Fatal, Listener, Mono},
-    net::tls::Accepted,
-};
-
-use super::{
-    handshake::{self, HandshakeError, Hello, PROBE, Refusal, Welcome, level_of},
-    links::{CONNECT_LIMIT, Links, Stream, transit},
-    wire::{
-        Append, AppendOutcome, Purpose, Request, Response, TransferRefusal, read_frame, write_frame,
-    },
+    env::{Env, Fatal, Listener, Mono, tls::Accepted},
 };
 
 /// Maximum concurrent connections. Others wait in the listen backlog.

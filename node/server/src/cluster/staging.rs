@@ -13,29 +13,27 @@ use flower_engine::{
     sequencer::{Command, Reply},
 };
 
-use super::{
-    deploy::{Reach, builds},
-    service::Service,
-};
-use crate::{env::Mono, partition::write::route::unexpected_reply};
+use super::{Deployer, Result, deploy::Reach};
+use crate::{env::Mono, group::builds, partition::write::route::unexpected_reply};
 
-type Result<T> = std::result::Result<T, Box<Problem>>;
-
-impl Service {
+impl Deployer {
     pub(crate) async fn deployments(&self, deadline: Mono) -> Result<Deployments> {
-        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
-        let (pending, failed) = self.stored(builds(&*view))?;
+        let view = self.group.reader.view(ReadClass::Fresh, deadline).await?;
+        let (pending, failed) = self.group.stored(builds(&*view))?;
         let mut deployments = Deployments {
-            revision: self.stored(deploy::newest(&*view))?,
-            active: self.stored(deploy::active(&*view))?.map(|(hash, ..)| hash),
-            previous: self.stored(deploy::previous(&*view))?,
+            revision: self.group.stored(deploy::newest(&*view))?,
+            active: self
+                .group
+                .stored(deploy::active(&*view))?
+                .map(|(hash, ..)| hash),
+            previous: self.group.stored(deploy::previous(&*view))?,
             pending,
             failed,
             rollout: None,
             rejection: None,
         };
-        if let Some(config) = self.stored(catalog::config(&*view))? {
-            let outdated = self.stored(partition::is_outdated(&*view, &config))?;
+        if let Some(config) = self.group.stored(catalog::config(&*view))? {
+            let outdated = self.group.stored(partition::is_outdated(&*view, &config))?;
             drop(view);
             self.describe_rollout(&mut deployments, outdated).await?;
         }
@@ -56,10 +54,10 @@ impl Service {
         call: Activate,
         deadline: Mono,
     ) -> Result<Deployed> {
-        let view = self.reader.view(ReadClass::Fresh, deadline).await?;
+        let view = self.group.reader.view(ReadClass::Fresh, deadline).await?;
         // Other keys in the same space belong to named partitions.
         let stored = match call.hash.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            true => self.stored(deploy::load(&*view, &call.hash))?,
+            true => self.group.stored(deploy::load(&*view, &call.hash))?,
             false => None,
         };
         drop(view);
@@ -83,14 +81,14 @@ impl Service {
     }
 
     async fn start_deployment(&self, work: Command, deadline: Mono) -> Result<Deployed> {
-        match self.lead_gated(work, deadline).await? {
+        match self.group.lead_gated(work, deadline).await? {
             Reply::Deployed {
                 hash,
                 changed,
                 changes,
                 ..
             } => {
-                self.builder.wake();
+                self.group.builder.wake();
                 self.restart_rollout(deadline).await?;
                 Ok(Deployed {
                     hash,

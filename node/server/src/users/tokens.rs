@@ -1,6 +1,6 @@
 //! Tokens for the client and admin APIs, and the peer secrets. They are read from the files
 //! `client`, `admin` and `peer`, one token per line, and reloaded when those change. End-user
-//! tokens are handled in [`crate::users`].
+//! tokens are verified by the sibling modules.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -10,8 +10,8 @@ use subtle::{Choice, ConstantTimeEq};
 
 pub use flower_api::tokens::parse as tokens;
 
+use crate::config::ProviderOptions;
 use crate::host::Host;
-use crate::users::ProviderOptions;
 
 /// The peer secret on loopback when no token directory is set. It need not be secret, because any
 /// local process can reach the ports anyway.
@@ -118,7 +118,7 @@ impl Tokens {
         self.provider.store(Arc::new(options));
     }
 
-    pub(super) fn provider(&self) -> Arc<ProviderOptions> {
+    pub(crate) fn provider(&self) -> Arc<ProviderOptions> {
         self.provider.load_full()
     }
 
@@ -196,7 +196,7 @@ impl crate::consensus::PeerSecrets for Tokens {
 }
 
 /// The token of a `Bearer` header; the scheme's case does not matter (RFC 9110).
-pub(super) fn bearer(header: &[u8]) -> Option<&[u8]> {
+pub(crate) fn bearer(header: &[u8]) -> Option<&[u8]> {
     let (scheme, token) = header.split_at_checked(7)?;
     scheme
         .eq_ignore_ascii_case(b"bearer ")

@@ -4,18 +4,21 @@
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    admin::{self, ActiveDeployment, Deploy, Deployed},
+    admin::{self, Deploy, Deployed},
     manifest::Manifest,
-    report::{BuildInfo, FailedBuildInfo},
+    report::BuildInfo,
     wire::{Problem, code},
 };
 use flower_engine::{
     View, ViewError, deploy,
     sequencer::{Command, Reply},
 };
+use parking_lot::Mutex;
 
+use super::Coordinator;
 use crate::{
     env::Mono,
+    group::{Group, builds},
     partition::{
         read::shared::evaluation::unreadable,
         write::{
@@ -25,8 +28,6 @@ use crate::{
     },
     workers::Isolates,
 };
-
-use super::service::Service;
 
 /// How long a call waits for a backfill before it responds with the progress.
 const BUILD_WAIT: Duration = Duration::from_secs(5);
@@ -42,49 +43,33 @@ pub(crate) enum Reach {
     Partial,
 }
 
-impl Service {
-    /// The active deployment, as this node has applied it.
-    ///
-    /// # Errors
-    /// `internal` when the state cannot be read; the node stops then.
-    pub fn active_deployment(&self) -> Result<Option<ActiveDeployment>, Box<Problem>> {
-        let view = self.partition.view(self.consensus.view());
-        let read = || {
-            let Some((hash, revision, managed_by)) = deploy::active(&*view)? else {
-                return Ok(None);
-            };
-            let loaded = deploy::load(&*view, &hash)?;
-            let (build, failed_build) = builds(&*view)?;
-            Ok(loaded.map(|loaded| ActiveDeployment {
-                hash,
-                revision,
-                managed_by,
-                manifest: loaded.manifest.clone(),
-                build,
-                failed_build,
-            }))
-        };
-        read().map_err(|error: ViewError| unreadable(&self.env.tasks, &error))
+/// Deploys, stages and activates bundles, in `_` and then in the named partitions of all groups.
+pub(crate) struct Deployer {
+    pub(super) group: Arc<Group>,
+    pub(super) cluster: Arc<Coordinator>,
+    /// The validation in progress: the bundle's hash, the attempt, and the time of the last request.
+    pub(super) validation: Mutex<Option<(String, u64, Mono)>>,
+}
+
+impl Deployer {
+    pub(crate) fn new(cluster: &Arc<Coordinator>) -> Self {
+        Self {
+            group: cluster.group.clone(),
+            cluster: cluster.clone(),
+            validation: Mutex::default(),
+        }
     }
 
     /// Deploys a bundle. It becomes active immediately, or after its indexes and derived values are
     /// backfilled, for which this waits briefly.
-    ///
-    /// # Errors
-    /// `too-large`, `storage-full`, `bad-bundle`, `app-managed`, `stale-spec`, `stale-deployment`,
-    /// `partitions-rejected`, `not-leader`, `timeout`; `building` when it is not active yet.
-    pub async fn deploy(&self, call: Deploy, deadline: Mono) -> Result<Deployed, Box<Problem>> {
-        self.deploy_to(Reach::All, call, deadline).await
-    }
-
-    pub(crate) async fn deploy_to(
+    pub(crate) async fn deploy(
         &self,
         reach: Reach,
         call: Deploy,
         deadline: Mono,
     ) -> Result<Deployed, Box<Problem>> {
         self.admit_bundle(&call.source)?;
-        self.act_for(&call.fence, deadline).await?;
+        self.group.act_for(&call.fence, deadline).await?;
         let source: Arc<str> = call.source.into();
         let manifest = self.inspect_bundle(&source, deadline).await?;
         let work = Command::Deploy {
@@ -94,7 +79,7 @@ impl Service {
             seen: call.fence.deployment,
         };
         let warnings = self.validate(reach, &work, deadline).await?;
-        match self.lead_gated(work, deadline).await? {
+        match self.group.lead_gated(work, deadline).await? {
             Reply::Deployed {
                 hash,
                 changed,
@@ -107,7 +92,7 @@ impl Service {
                     changes: [changes, warnings].concat(),
                 };
                 if building {
-                    self.builder.wake();
+                    self.group.builder.wake();
                     self.built(&deployed, deadline).await?;
                 }
                 self.roll_out(&deployed, deadline).await?;
@@ -138,16 +123,16 @@ impl Service {
             return Ok(Vec::new());
         };
         // The sequencer checks this again, but by then a long validation would have been wasted.
-        let refusal = not_to_deploy(&*self.consensus.view(), managed_by.as_deref(), *seen);
-        match self.stored(refusal)? {
-            Some(problem) if self.router.leads() => Err(Box::new(problem)),
+        let refusal = not_to_deploy(&*self.group.consensus.view(), managed_by.as_deref(), *seen);
+        match self.group.stored(refusal)? {
+            Some(problem) if self.group.router.leads() => Err(Box::new(problem)),
             _ => self.validate_partitions(source, manifest, deadline).await,
         }
     }
 
     /// Rejects a bundle that is too large for the limit or the volume.
     pub(super) fn admit_bundle(&self, source: &str) -> Result<(), Box<Problem>> {
-        let limit = self.settings.bundle_bytes;
+        let limit = self.group.settings.bundle_bytes;
         if source.len() as u64 > limit {
             return Err(Box::new(
                 Problem::new(
@@ -159,8 +144,8 @@ impl Service {
                 .setting("FLOWER_LIMIT_BUNDLE"),
             ));
         }
-        if self.router.leads()
-            && let Some(full) = self.storage_full()
+        if self.group.router.leads()
+            && let Some(full) = self.group.storage_full()
         {
             return Err(Box::new(full));
         }
@@ -174,13 +159,14 @@ impl Service {
     ) -> Result<Arc<Manifest>, Box<Problem>> {
         let inspected = source.clone();
         // The operator and `flower dev` send the stored bundle again, which must keep working.
-        let stored = deploy::is_deployed(&*self.consensus.view(), source)
-            .map_err(|e| unreadable(&self.env.tasks, &e))?;
+        let stored = deploy::is_deployed(&*self.group.consensus.view(), source)
+            .map_err(|e| unreadable(&self.group.env.tasks, &e))?;
         let inspect = move |isolates: &mut Isolates, deadline: &_| match stored {
             true => isolates.inspect_stored(&inspected, deadline),
             false => isolates.inspect(&inspected, deadline),
         };
         let manifest = self
+            .group
             .workers
             .load(deadline, inspect)
             .await?
@@ -191,20 +177,20 @@ impl Service {
     /// Waits until the bundle is active.
     async fn built(&self, deployed: &Deployed, deadline: Mono) -> Result<(), Box<Problem>> {
         let hash = &deployed.hash[..];
-        let deadline = deadline.min(self.env.clock.mono() + BUILD_WAIT);
+        let deadline = deadline.min(self.group.now() + BUILD_WAIT);
         loop {
-            let stand = stand(&*self.consensus.view(), hash);
-            let build = match stand.map_err(|error| unreadable(&self.env.tasks, &error))? {
+            let stand = stand(&*self.group.consensus.view(), hash);
+            let build = match stand.map_err(|error| unreadable(&self.group.env.tasks, &error))? {
                 BackfillStatus::Active => return Ok(()),
                 BackfillStatus::Failed(why) => return Err(Box::new(bad_bundle(&why))),
                 BackfillStatus::Gone => return Err(Box::new(replaced(hash))),
                 BackfillStatus::Building(build) => build,
             };
-            let next = self.env.clock.mono() + POLL_INTERVAL;
+            let next = self.group.now() + POLL_INTERVAL;
             if next >= deadline {
                 return Err(Box::new(still_built(&build, deployed)));
             }
-            self.env.clock.sleep_until(next).await;
+            self.group.env.clock.sleep_until(next).await;
         }
     }
 }
@@ -227,25 +213,6 @@ fn stand(view: &dyn View, hash: &str) -> Result<BackfillStatus, ViewError> {
         (_, Some(failed)) if failed.hash == hash => BackfillStatus::Failed(failed.why),
         _ => BackfillStatus::Gone,
     })
-}
-
-/// The current backfill, and the last one if it failed.
-pub(crate) fn builds(
-    view: &dyn View,
-) -> Result<(Option<BuildInfo>, Option<FailedBuildInfo>), ViewError> {
-    let build = deploy::pending(view)?.map(|build| BuildInfo {
-        hash: build.hash,
-        since: build.since,
-        done: build.done,
-        total: build.total,
-        stage: build.stage,
-    });
-    let failed = deploy::failed(view)?.map(|failed| FailedBuildInfo {
-        hash: failed.hash,
-        revision: failed.revision,
-        why: failed.why,
-    });
-    Ok((build, failed))
 }
 
 /// The `building` error, which includes the eventual response for callers that keep waiting.

@@ -7,30 +7,29 @@ use flower_api::{
     admin::Done,
     partitions::{GroupAddresses, MAX_GROUPS, SetGroups, code},
 };
-use flower_engine::{
-    Space, View,
-    key::meta,
-    partition::{Command, catalog},
-};
+use flower_engine::partition::{self, Command, catalog};
 use futures::future::join_all;
 use http::uri::Authority;
 
-use crate::{
-    cluster::{
-        Result,
-        admin::invalid,
-        locate::SURVEY,
-        restored::{ACCEPT_LOSS_HINT, Loss},
-        rollout::GroupStatus,
-        rpc::{Request, conflict},
-    },
-    env::Mono,
-    group::service::Service,
+use super::{
+    Coordinator, Result,
+    admin::invalid,
+    locate::SURVEY,
+    restored::{ACCEPT_LOSS_HINT, Loss},
+    rpc::{Request, conflict},
+    status::GroupStatus,
 };
+use crate::{env::Mono, group::Group};
 
 const MAX_NODES: usize = 16;
 
-impl Service {
+/// Admits groups to the cluster, and sends them its settings.
+pub(crate) struct Registrar<'a> {
+    pub(super) group: &'a Group,
+    pub(super) cluster: &'a Coordinator,
+}
+
+impl Registrar<'_> {
     /// Leader of group 0 only. Registration is permanent, so the groups are checked first.
     pub(crate) async fn set_groups(
         &self,
@@ -38,14 +37,14 @@ impl Service {
         loss: Loss,
         deadline: Mono,
     ) -> Result<Done> {
-        self.takes_part()?;
+        self.group.takes_part()?;
         check_addresses(&call.groups).map_err(invalid)?;
-        let cluster = self.consensus.me().cluster();
+        let cluster = self.group.consensus.me().cluster();
         let cluster = cluster
-            .filter(|_| self.group().0 == 0)
+            .filter(|_| self.group.id().0 == 0)
             .ok_or_else(|| conflict("register groups through a node of group 0".into()))?;
-        self.act_for(&call.fence, deadline).await?;
-        let known = self.groups.addresses()?;
+        self.group.act_for(&call.fence, deadline).await?;
+        let known = self.cluster.groups.addresses()?;
         let statuses = self.statuses(&call.groups, &known).await?;
         let (mut replaced, mut rejoining, mut source_groups) = (Vec::new(), Vec::new(), 0);
         for (group, status) in &statuses {
@@ -67,7 +66,12 @@ impl Service {
             rejoining.extend(status.rejoining.then_some(*group));
             source_groups = status.source_groups.max(source_groups);
         }
-        rejoining.extend(self.groups.is_rejoining().then_some(self.group()));
+        rejoining.extend(
+            self.cluster
+                .groups
+                .is_rejoining()
+                .then_some(self.group.id()),
+        );
         if source_groups > 0 || !rejoining.is_empty() || !replaced.is_empty() {
             let all = call.groups.len() >= source_groups;
             let behind = [&rejoining[..], &replaced].concat();
@@ -75,9 +79,10 @@ impl Service {
                 .await?;
         }
         let set = Command::SetGroups(cluster, call.groups.clone());
-        self.run_here(Arc::new(set), deadline).await?;
+        self.cluster.run_here(Arc::new(set), deadline).await?;
         for group in replaced {
-            self.run_here(Arc::new(Command::Enroll(group, None)), deadline)
+            self.cluster
+                .run_here(Arc::new(Command::Enroll(group, None)), deadline)
                 .await?;
         }
         for (group, status) in statuses {
@@ -87,7 +92,7 @@ impl Service {
                 self.configure(group, deadline).await?;
             }
         }
-        Ok(self.done())
+        Ok(self.group.done())
     }
 
     /// The status of the other groups. One that keeps some of its addresses may be down while
@@ -97,11 +102,12 @@ impl Service {
         groups: &[GroupAddresses],
         known: &[GroupAddresses],
     ) -> Result<Vec<(GroupId, GroupStatus)>> {
-        let deadline = self.env.clock.mono() + SURVEY;
+        let deadline = self.group.now() + SURVEY;
         let ask = |at: usize| async move {
             let GroupAddresses { group, nodes } = &groups[at];
             let old = known.get(at).map_or(&[][..], |old| &old.nodes);
             match self
+                .cluster
                 .ask_at(*group, groups, &Request::Status, deadline)
                 .await
             {
@@ -119,14 +125,9 @@ impl Service {
         statuses.into_iter().flatten().collect()
     }
 
-    /// The id of this group's history, in hex; empty if it has none yet.
-    pub(in crate::cluster) fn history(&self, view: &dyn View) -> Result<String> {
-        let id = self.stored(view.get(Space::Meta, meta::HISTORY))?;
-        Ok(hex::encode(id.unwrap_or_default()))
-    }
-
     fn enrolled(&self, group: GroupId) -> Result<Option<String>> {
-        self.stored(catalog::enrolled(&*self.consensus.view(), group))
+        self.group
+            .stored(catalog::enrolled(&*self.group.consensus.view(), group))
     }
 
     /// Fails unless the group is the one that was registered, or was restored from it.
@@ -143,7 +144,8 @@ impl Service {
 
     /// Fails if this group 0 has taken the place of the one that `group` is registered with.
     fn check_unregistered(&self, group: GroupId, status: &GroupStatus) -> Result<()> {
-        let is_successor = self.consensus.me().recovery().is_some() || self.groups.is_stranded();
+        let is_successor =
+            self.group.consensus.me().recovery().is_some() || self.cluster.groups.is_stranded();
         match is_successor || status.counts.groups.is_empty() {
             true => Ok(()),
             false => Err(conflict(format!(
@@ -153,22 +155,46 @@ impl Service {
         }
     }
 
+    /// Sends the current settings to a group unless it has them.
+    pub(super) async fn configure(&self, group: GroupId, deadline: Mono) -> Result<()> {
+        let status: GroupStatus = self
+            .cluster
+            .ask(
+                group,
+                &Request::Status,
+                deadline.min(self.group.now() + SURVEY),
+            )
+            .await?;
+        self.admit(group, &status, deadline).await?;
+        let view = self.group.consensus.view();
+        let Some(config) = self
+            .group
+            .stored(catalog::config(&*view))?
+            .filter(|config| config.version > status.version)
+        else {
+            return Ok(());
+        };
+        let bundles = self
+            .group
+            .stored(partition::shared_bundles(&*view, &config))?;
+        drop(view);
+        self.cluster
+            .run_in(group, Command::Configure(config, bundles), deadline)
+            .await
+    }
+
     /// Checks a group before it gets the cluster's settings, and records its id on first sight.
-    pub(in crate::cluster) async fn admit(
-        &self,
-        group: GroupId,
-        status: &GroupStatus,
-        deadline: Mono,
-    ) -> Result<()> {
+    async fn admit(&self, group: GroupId, status: &GroupStatus, deadline: Mono) -> Result<()> {
         self.check_history(group, status)?;
         if status.rejoining {
-            let groups = self.groups.addresses()?;
+            let groups = self.cluster.groups.addresses()?;
             self.check_restored(&groups, true, &[group], Loss::Refused, deadline)
                 .await?;
         }
         let history = status.history.clone().filter(|id| !id.is_empty());
         if history.is_some() && self.enrolled(group)?.is_none() {
-            self.run_here(Arc::new(Command::Enroll(group, history)), deadline)
+            self.cluster
+                .run_here(Arc::new(Command::Enroll(group, history)), deadline)
                 .await?;
         }
         Ok(())

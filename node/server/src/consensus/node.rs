@@ -15,10 +15,12 @@ use flower_store::{
 };
 use rand::RngCore;
 
-use crate::{
-    consensus::{self, Consensus, ConsensusSettings, Copied, Me, Note, Persist, Placement},
-    env::{Env, Fatal, LaneId},
+use super::{
+    Consensus, ConsensusSettings, Me, Note, Persist,
+    members::copy::{self, Copied, Placement},
+    recovery::revive,
 };
+use crate::env::{Env, Fatal, LaneId};
 
 /// A node's startup settings.
 #[derive(Clone)]
@@ -166,7 +168,7 @@ async fn open_directory(env: &Env, settings: DirSettings, mint: MemberId) -> Res
 /// Starts consensus unless the directory is a copy. That check comes first, because even a
 /// pending recovery contacts the stored peer addresses.
 async fn join(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Stage, Fatal> {
-    let mut open = match consensus::locate(env, &settings.consensus, open).await? {
+    let mut open = match copy::locate(env, &settings.consensus, open).await? {
         Placement::Original(open) => *open,
         Placement::Copied(copied) => {
             error!(why = %copied.why, "the data directory is a copy");
@@ -174,7 +176,7 @@ async fn join(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Stage
         }
     };
     if open.dir.identity().cluster.is_some() {
-        open = consensus::carry_out(env, &*settings.consensus.secrets, open).await?;
+        open = revive::carry_out(env, &*settings.consensus.secrets, open).await?;
     }
     if open.dir.compaction().pending {
         let now_ms = env.clock.wall_ms();
@@ -220,7 +222,7 @@ async fn start(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Cons
     me.load_compaction(identity.compaction.unwrap_or_default());
     let settings = settings.consensus.clone();
     let consensus = Consensus::open(env, settings, me, log, state, full_repairs).await?;
-    consensus::notify_abandoned(env, &consensus, identity.given_up);
+    revive::notify_abandoned(env, &consensus, identity.given_up);
     Ok(consensus)
 }
 

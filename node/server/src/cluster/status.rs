@@ -1,0 +1,138 @@
+//! What a group reports about its partitions and its place in the cluster.
+
+use flower_api::{
+    GroupId, PartitionId,
+    partitions::{PartitionInfo, PartitionState, Partitioning},
+};
+use flower_engine::{
+    Space, View, ViewError, deploy,
+    key::meta,
+    partition::{
+        Partition,
+        catalog::{self, Config, List, State, Tenancy},
+    },
+};
+use serde::{Deserialize, Serialize};
+
+use super::{Coordinator, Result};
+use crate::group::builds;
+
+const LIST_PAGE: usize = 500;
+
+/// Partitions, and the name to continue after.
+pub(super) type Page = (Vec<PartitionInfo>, Option<String>);
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct GroupStatus {
+    /// The version of the settings that the group has; 0 for those of another cluster.
+    pub version: u64,
+    pub counts: Partitioning,
+    /// One of the failed partitions, and its reason.
+    pub failure: Option<(Partition, String)>,
+    /// Whether the group has an application in its own `_`.
+    pub standalone: bool,
+    /// For a restored group that is not registered yet, how many groups its source had.
+    pub source_groups: usize,
+    /// The id of its history; empty if it has none yet. Older releases omit it.
+    #[serde(default)]
+    pub history: Option<String>,
+    /// Whether it replaces a lost group and has yet to be registered again.
+    #[serde(default)]
+    pub rejoining: bool,
+}
+
+impl Coordinator {
+    pub(crate) fn partitioning(&self, view: &dyn View) -> Result<Partitioning> {
+        let count = |list: List| self.group.stored(list.count(view));
+        let partitions = self.group.stored(catalog::count(view))?;
+        Ok(Partitioning {
+            groups: self.groups.addresses()?.to_vec(),
+            partitions,
+            deploying: partitions.min(count(List::Outdated)? + count(List::Backfilling)?),
+            failed: count(List::Failed)?,
+        })
+    }
+
+    pub(super) fn group_status(&self, view: &dyn View) -> Result<GroupStatus> {
+        let mut failure = None;
+        for partition in self.group.stored(List::Failed.first(view, 1))? {
+            failure = self
+                .group
+                .stored(deploy::failed(&partition.within(view)))?
+                .map(|failed| (partition, failed.why));
+        }
+        let config = self
+            .group
+            .stored(catalog::config(view))?
+            .unwrap_or_default();
+        let stranded = self.groups.is_stranded();
+        Ok(GroupStatus {
+            version: if stranded { 0 } else { config.version },
+            source_groups: if stranded { config.groups.len() } else { 0 },
+            counts: self.partitioning(view)?,
+            failure,
+            history: Some(self.history(view)?),
+            rejoining: self.groups.is_rejoining(),
+            standalone: self.group.stored(deploy::active(view))?.is_some(),
+        })
+    }
+
+    pub(super) fn config(&self) -> Result<Option<Config>> {
+        self.group
+            .stored(catalog::config(&*self.group.consensus.view()))
+    }
+
+    /// The id of this group's history, in hex; empty if it has none yet.
+    fn history(&self, view: &dyn View) -> Result<String> {
+        let id = self.group.stored(view.get(Space::Meta, meta::HISTORY))?;
+        Ok(hex::encode(id.unwrap_or_default()))
+    }
+
+    pub(super) fn list_page(&self, view: &dyn View, after: &str) -> Result<Page> {
+        let tenancies = self
+            .group
+            .stored(List::Tenancies.page::<Tenancy>(view, after, LIST_PAGE))?;
+        let next = tenancies
+            .get(LIST_PAGE - 1)
+            .map(|(last, _)| last.to_string());
+        let root = (after.is_empty() && self.serves(&Partition::ROOT)?)
+            .then_some((Partition::ROOT, State::Active(None)));
+        let mut page = Vec::new();
+        for (partition, state) in root
+            .into_iter()
+            .chain(tenancies.into_iter().map(|(p, tenancy)| (p, tenancy.state)))
+        {
+            page.extend(
+                self.group
+                    .stored(describe(view, self.group.id(), partition, &state))?,
+            );
+        }
+        Ok((page, next))
+    }
+}
+
+fn describe(
+    view: &dyn View,
+    group: GroupId,
+    partition: Partition,
+    state: &State,
+) -> std::result::Result<Option<PartitionInfo>, ViewError> {
+    let state = match state {
+        State::Active(_) => PartitionState::Active,
+        State::Outgoing(_) => PartitionState::Outgoing,
+        State::Frozen(_) | State::Committed(..) => PartitionState::Frozen,
+        State::Incoming(_) => PartitionState::Incoming,
+        _ if List::Unpurged.get::<()>(view, &partition)?.is_some() => PartitionState::Removing,
+        State::Elsewhere | State::Deleted => return Ok(None),
+    };
+    let view = partition.within(view);
+    let (build, failed_build) = builds(&view)?;
+    Ok(Some(PartitionInfo {
+        name: PartitionId(partition.into()),
+        group,
+        state,
+        deployment: deploy::active(&view)?.map(|(hash, ..)| hash),
+        build,
+        failed_build,
+    }))
+}

@@ -1,0 +1,81 @@
+//! The handle for administering one partition. The sibling modules add exports, imports,
+//! explanations and jobs.
+
+use std::sync::Arc;
+
+use flower_api::{
+    Revision,
+    admin::ActiveDeployment,
+    report::{BuildInfo, FailedBuildInfo},
+    wire::{Problem, ReadClass},
+};
+use flower_engine::{View, ViewError, deploy, partition::Partition};
+
+use super::Group;
+use crate::env::Mono;
+
+/// A partition of this node's group. It has no default, so a caller cannot forget to choose one.
+pub(crate) struct Tenant<'a> {
+    pub(super) group: &'a Group,
+    pub(super) partition: Partition,
+}
+
+impl<'a> Tenant<'a> {
+    pub fn new(group: &'a Group, partition: Partition) -> Self {
+        Self { group, partition }
+    }
+
+    /// A view of the partition, and its revision.
+    pub(super) async fn view(
+        &self,
+        class: ReadClass,
+        deadline: Mono,
+    ) -> Result<(Arc<dyn View>, Revision), Box<Problem>> {
+        let view = self
+            .group
+            .reader
+            .view_of(&self.partition, class, deadline)
+            .await?;
+        Ok((self.partition.view(view.clone()), view.revision()))
+    }
+
+    /// The active deployment, as this node has applied it.
+    pub fn active_deployment(&self) -> Result<Option<ActiveDeployment>, Box<Problem>> {
+        let view = self.partition.view(self.group.consensus.view());
+        let read = || {
+            let Some((hash, revision, managed_by)) = deploy::active(&*view)? else {
+                return Ok(None);
+            };
+            let loaded = deploy::load(&*view, &hash)?;
+            let (build, failed_build) = builds(&*view)?;
+            Ok(loaded.map(|loaded| ActiveDeployment {
+                hash,
+                revision,
+                managed_by,
+                manifest: loaded.manifest.clone(),
+                build,
+                failed_build,
+            }))
+        };
+        self.group.stored(read())
+    }
+}
+
+/// The current backfill, and the last one if it failed.
+pub(crate) fn builds(
+    view: &dyn View,
+) -> Result<(Option<BuildInfo>, Option<FailedBuildInfo>), ViewError> {
+    let build = deploy::pending(view)?.map(|build| BuildInfo {
+        hash: build.hash,
+        since: build.since,
+        done: build.done,
+        total: build.total,
+        stage: build.stage,
+    });
+    let failed = deploy::failed(view)?.map(|failed| FailedBuildInfo {
+        hash: failed.hash,
+        revision: failed.revision,
+        why: failed.why,
+    });
+    Ok((build, failed))
+}

@@ -1,0 +1,70 @@
+//! Starts the components of a running node.
+
+use std::sync::Arc;
+
+use flower_api::sizing::MemoryPlan;
+
+use super::status::Status;
+use crate::{
+    backup::Backups,
+    capacity::Monitor,
+    cluster::{Coordinator, Deployer},
+    group::Group,
+    host::footprint::Meter,
+    partition::read::watch::Watches,
+};
+
+/// What HTTP handlers use. None of it defaults to a partition: administering one takes a
+/// [`Tenant`](crate::group::Tenant).
+pub(crate) struct Components {
+    pub group: Arc<Group>,
+    pub cluster: Arc<Coordinator>,
+    pub deployer: Deployer,
+    pub capacity: Arc<Monitor>,
+    pub backups: Arc<Backups>,
+    pub watches: Watches,
+    pub status: Status,
+}
+
+impl Components {
+    pub fn start(group: Group, meter: Meter, plan: Option<MemoryPlan>) -> Self {
+        let group = Arc::new(group);
+        let Group {
+            env,
+            consensus,
+            settings,
+            ..
+        } = &*group;
+        let cluster = Arc::new(Coordinator::new(&group));
+        let backups = Backups::start(
+            &group.agreed_time,
+            consensus,
+            &group.router,
+            settings.backup.clone(),
+        );
+        let watches = Watches::start(env, consensus, &group.queries, settings.watches);
+        let capacity = Arc::new(Monitor::new(&group, plan));
+        env.tasks.spawn("usage", capacity.clone().sample_usage());
+        env.tasks
+            .spawn("partitions", cluster.clone().lead_partitions());
+        env.tasks
+            .spawn("worker watch", group.clone().watch_workers());
+        let status = Status {
+            group: group.clone(),
+            cluster: cluster.clone(),
+            capacity: capacity.clone(),
+            backups: backups.clone(),
+            watches: watches.clone(),
+            meter,
+        };
+        Self {
+            deployer: Deployer::new(&cluster),
+            group,
+            cluster,
+            capacity,
+            backups,
+            watches,
+            status,
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! Builds the node's report and the metrics that are read at each scrape.
+
+use std::sync::{Arc, atomic::Ordering};
+
+use flower_api::report::{DeploymentInfo, Footprint, Report};
+use flower_engine::{Space, View, ViewError, deploy, key::meta};
+use flower_store::{FileName, StateView};
+
+use crate::{
+    backup::Backups,
+    capacity::Monitor,
+    cluster::Coordinator,
+    env::Fatal,
+    group::{Group, builds, jobs},
+    host::footprint::Meter,
+    metrics::{CacheUse, FileUse, Observed},
+    partition::{read::watch::Watches, write::prepare},
+};
+
+/// The sources of the node's report.
+pub(crate) struct Status {
+    pub(super) group: Arc<Group>,
+    pub(super) cluster: Arc<Coordinator>,
+    pub(super) capacity: Arc<Monitor>,
+    pub(super) backups: Arc<Backups>,
+    pub(super) watches: Watches,
+    pub(super) meter: Meter,
+}
+
+impl Status {
+    /// The node's report. `verdict` is the reason why it is not ready, if any. The checksum is
+    /// computed off the async runtime.
+    pub async fn report(&self, verdict: Option<String>) -> Result<Report, Fatal> {
+        self.report_at(&*self.group.consensus.counted_view().await, verdict)
+    }
+
+    pub fn report_at(&self, view: &StateView, verdict: Option<String>) -> Result<Report, Fatal> {
+        let unreadable = |e: ViewError| Fatal::new(e.to_string());
+        view.try_totals().map_err(unreadable)?;
+        let consensus = self.group.consensus.report_at(view);
+        let formed = view.get(Space::Meta, meta::FORMED).map_err(unreadable)?;
+        let owner = prepare::owner(view).map_err(unreadable)?;
+        let deployment = self.deployment(view).map_err(unreadable)?;
+        Ok(Report {
+            identity: self.group.identity(),
+            role: consensus.role,
+            term: consensus.term,
+            leader: consensus.leader,
+            quorum_lease: consensus.quorum_lease,
+            configuration: consensus.configuration,
+            positions: consensus.positions,
+            followers: consensus.followers,
+            formed: formed.is_some(),
+            recovery: self.group.consensus.me().recovery(),
+            owner,
+            deployment,
+            ready: verdict.is_none(),
+            not_ready: verdict,
+            images_received: consensus.images_received,
+            replayed_entries: consensus.replayed_entries,
+            full_repairs: consensus.full_repairs,
+            state_checksum: consensus.state_checksum,
+            footprint: self.footprint(view),
+            disk: self.group.consensus.disk(),
+            capacity: Some(self.capacity.report()),
+            backup: Some(self.backups.status(view)),
+            tls: self.group.env.net.tls().map(|tls| tls.status()),
+            partitioning: self.cluster.partitioning(view).ok(),
+        })
+    }
+
+    fn deployment(&self, view: &dyn View) -> Result<Option<DeploymentInfo>, ViewError> {
+        let Some((hash, revision, _)) = deploy::active(view)? else {
+            return Ok(None);
+        };
+        let functions = deploy::load(view, &hash)?
+            .map(|d| d.manifest.functions.keys().cloned().collect())
+            .unwrap_or_default();
+        let (build, failed_build) = builds(view)?;
+        Ok(Some(DeploymentInfo {
+            hash,
+            revision,
+            managed_by: deploy::manager(view)?,
+            functions,
+            build,
+            failed_build,
+        }))
+    }
+
+    fn footprint(&self, view: &StateView) -> Footprint {
+        let state = self
+            .group
+            .consensus
+            .committed_stats()
+            .with_totals(*view.totals());
+        let log = self.group.consensus.log_stats();
+        self.meter.measure(Footprint {
+            page_cache_bytes: state.page_cache.bytes,
+            log_page_cache_bytes: log.page_cache_bytes,
+            value_cache_bytes: state.value_cache.bytes,
+            javascript_bytes: self.group.workers.heap_bytes(),
+            log_tail_bytes: log.tail_bytes,
+            state_file_bytes: state.file_bytes,
+            stored_bytes: state.totals.stored_bytes(),
+            log_file_bytes: self.log_file_bytes().unwrap_or(0),
+            receipts: state.receipts,
+            plan: self.capacity.plan(),
+            ..Footprint::default()
+        })
+    }
+
+    /// The size of `raft.redb`, if available.
+    fn log_file_bytes(&self) -> Option<u64> {
+        self.group.env.disk.len(FileName::Log).ok().flatten()
+    }
+
+    fn query_cache(&self) -> CacheUse {
+        let stats = self.group.queries.registry().cache_stats();
+        CacheUse {
+            bytes: stats.bytes,
+            hits: Some(stats.hits),
+            misses: Some(stats.misses),
+            evictions: Some(stats.evictions),
+        }
+    }
+
+    /// The metrics that the report lacks.
+    pub fn observed_at(&self, view: &StateView) -> Observed {
+        let state = self
+            .group
+            .consensus
+            .committed_stats()
+            .with_totals(*view.totals());
+        let log_file = self.log_file_bytes().map(|bytes| FileUse {
+            bytes,
+            ..FileUse::default()
+        });
+        Observed {
+            page_caches: vec![
+                (
+                    "state",
+                    CacheUse {
+                        bytes: state.page_cache.bytes,
+                        hits: Some(state.page_cache.hits),
+                        misses: Some(state.page_cache.misses),
+                        evictions: Some(state.page_cache.evictions),
+                    },
+                ),
+                (
+                    "raft",
+                    CacheUse {
+                        bytes: self.group.consensus.log_stats().page_cache_bytes,
+                        ..CacheUse::default()
+                    },
+                ),
+            ],
+            value_cache: Some(CacheUse {
+                bytes: state.value_cache.bytes,
+                hits: Some(state.value_cache.hits),
+                misses: Some(state.value_cache.misses),
+                evictions: None,
+            }),
+            recent_bytes: Some(self.group.consensus.recent().with(|ring| ring.bytes())),
+            query_cache: Some(self.query_cache()),
+            query_evaluations: Some(self.group.queries.evaluations()),
+            watches: Some(self.watches.stats()),
+            files: vec![(
+                "state",
+                FileUse {
+                    bytes: state.file_bytes,
+                    allocated: state.allocated_bytes,
+                    fragmented: state.fragmented_bytes,
+                },
+            )]
+            .into_iter()
+            .chain(log_file.map(|file| ("raft", file)))
+            .collect(),
+            records: Space::ALL
+                .iter()
+                .map(|space| (space.name(), state.totals.records_in(*space)))
+                .collect(),
+            receipt_bytes: Some(state.receipt_bytes),
+            workers_stuck: Some(self.group.workers.stuck()),
+            apply_lag_seconds: None,
+            view_oldest_age_seconds: Some(self.group.consensus.oldest_view_ms() as f64 / 1_000.0),
+            oom_kills: self.meter.oom_kills(),
+            feature_level: Some(self.group.consensus.me().feature_level().0.into()),
+            proxied_requests: Some(self.cluster.groups.proxied.load(Ordering::Relaxed)),
+            jobs: jobs::summaries(&self.group, view).unwrap_or_default(),
+        }
+    }
+}
