@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
-use crate::{context::Ctx, crd::FlowerCluster, error::Error, labels, runtime::web::Health};
+use crate::{context::Ctx, crd::FlowerCluster, error::Error, health::Health, labels};
 
 pub mod act;
 mod admission;

@@ -13,6 +13,7 @@ pub mod crd;
 pub mod error;
 pub mod events;
 pub mod failpoint;
+mod health;
 pub mod labels;
 pub mod metrics;
 pub mod names;
@@ -20,4 +21,5 @@ pub mod pki;
 pub mod runtime;
 
 // Module paths of the first release.
+#[doc(hidden)]
 pub use runtime::{run, web};

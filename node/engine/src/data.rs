@@ -1,10 +1,14 @@
-//! Stored data: keys, rows, index ranges, views and log entries.
+//! Stored data: keys, rows, cells, index ranges, views, read sets and log entries.
 
+pub(crate) mod cell;
 pub(crate) mod codec;
 pub mod entry;
 pub(crate) mod index;
+pub(crate) mod jobs;
 pub mod key;
+pub(crate) mod partition;
 pub(crate) mod range;
+pub mod reads;
 pub(crate) mod record;
 pub(crate) mod totals;
 pub(crate) mod types;

@@ -10,11 +10,11 @@ use flower_api::{
 
 use crate::{
     data::{
+        cell::Generation,
         index::StoredIndex,
         key::{Space, meta},
         view::{Patch, PatchBuilder, View},
     },
-    derived::Generation,
     error::ViewError,
 };
 
@@ -251,6 +251,7 @@ mod diff;
 mod duplicates;
 pub(crate) mod fill;
 mod history;
+mod jobs;
 pub(crate) mod layout;
 mod page;
 mod plan;

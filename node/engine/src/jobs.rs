@@ -18,6 +18,7 @@ use std::sync::Arc;
 
 use flower_api::jobs::{Changed, Selection};
 
+pub use crate::data::jobs::is_hidden;
 use crate::{
     CallError, Deadline, Deployment, Limits, PatchBuilder, ReadSet, Stamp, View, problem,
     txn::{
@@ -27,7 +28,6 @@ use crate::{
 };
 pub use admin::{list, summaries};
 pub use declarations::Declarations;
-pub use schema::is_hidden;
 pub(crate) use store::Store;
 pub use timer::{Due, upcoming};
 

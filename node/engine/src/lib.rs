@@ -20,19 +20,20 @@ pub mod txn;
 
 pub use data::entry::{Entry, EntryKind};
 pub use data::key::Space;
+pub use data::reads::{ReadSet, ReadSetBuilder, Window};
 pub use data::types::validate_row;
 pub use data::view::{Direction, Overlay, Patch, PatchBuilder, View, Write};
 pub use deploy::{DeployError, Deployment, PlannedDeployment};
-pub use error::CallError;
-pub use error::ViewError;
-pub use js::{BundleError, Cost, Deadline, Evaluated, Isolate, Limits, Stamp, inspect};
+pub use error::{CallError, ViewError};
+pub use js::{BundleError, Evaluated, Isolate, inspect};
+pub use limits::{Cost, Deadline, Limits, Stamp};
 pub use log_scope::LogScope;
-pub use txn::reads::{ReadSet, ReadSetBuilder, Window};
 
 // Module paths of the first release.
+#[doc(hidden)]
 pub use self::{
     admin::{explain, export, import, lint},
-    data::{entry, key, view},
+    data::{entry, key, reads, view},
     sequencer as lane,
-    txn::{reads, receipt},
+    txn::receipt,
 };

@@ -201,6 +201,36 @@ pub struct Stamp {
     pub seed: u64,
 }
 
+/// The revision, timestamp and seed assigned to a command on admission.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Drawn {
+    /// The revision. A failed command leaves a gap.
+    pub revision: Revision,
+    /// The timestamp, in ms since 1970. It is never below that of an earlier command.
+    pub now_ms: u64,
+    /// The leader's wall clock, in ms since 1970. Expiry uses this, because after the clock has
+    /// jumped ahead, `now_ms` stays ahead until real time catches up.
+    pub wall_ms: u64,
+    /// The seed for random numbers.
+    pub seed: u64,
+}
+
+impl From<Drawn> for Stamp {
+    fn from(drawn: Drawn) -> Self {
+        let Drawn {
+            revision,
+            now_ms,
+            seed,
+            ..
+        } = drawn;
+        Self {
+            now_ms,
+            revision,
+            seed,
+        }
+    }
+}
+
 /// The resources that an evaluation used.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cost {

@@ -1,9 +1,12 @@
-//! Transactions: cursors, read sets, write sets and receipts.
+//! Transactions: cursors, write sets, derived values and receipts.
 
 mod caller;
 pub(crate) mod cursor;
+pub(crate) mod derived;
 pub(crate) mod indexes;
-pub(crate) mod moments;
-pub mod reads;
 pub mod receipt;
 pub(crate) mod transaction;
+pub(crate) mod versions;
+
+#[doc(hidden)]
+pub use crate::data::reads;

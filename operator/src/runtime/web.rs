@@ -1,23 +1,17 @@
 //! The operator's health and metrics endpoints. A standby is ready; the Lease holder is ready while
 //! the API server responds.
 
-use std::{
-    collections::VecDeque,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use axum::{Router, extract::State, http::StatusCode, routing::get};
 use hyper::server::conn::http1;
 use hyper_util::{rt::TokioIo, service::TowerToHyperService};
-use parking_lot::Mutex;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use crate::context::Ctx;
+pub use crate::health::Health;
 
-/// Time without an API server response after which the replica is unready.
-const SILENCE: Duration = Duration::from_secs(120);
 /// Maximum concurrent connections. A new one evicts the oldest, so a flood can neither exhaust
 /// memory nor block the probes.
 const CONNECTIONS: usize = 64;
@@ -27,52 +21,6 @@ const CONNECTION_LIMIT: Duration = Duration::from_secs(5);
 const HEAD_BYTES: usize = 16 << 10;
 /// Pause when no connection can be accepted, as without a free file descriptor.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-
-/// The state that the probes report.
-#[derive(Debug, Default)]
-pub struct Health {
-    state: Mutex<Phase>,
-}
-
-#[derive(Debug, Default, Clone)]
-enum Phase {
-    /// Startup is not complete.
-    #[default]
-    Starting,
-    /// The FlowerCluster CRD is not installed.
-    NoCrd(String),
-    /// Another replica holds the Lease.
-    Standby,
-    /// Leading; holds the time of the API server's last response.
-    Leading(Instant),
-}
-
-impl Health {
-    /// Records that the CRD is missing.
-    pub fn no_crd(&self, why: String) {
-        *self.state.lock() = Phase::NoCrd(why);
-    }
-    /// Records that this replica is waiting for the Lease.
-    pub fn standby(&self) {
-        *self.state.lock() = Phase::Standby;
-    }
-    /// Records a response from the API server.
-    pub fn alive(&self) {
-        *self.state.lock() = Phase::Leading(Instant::now());
-    }
-    /// Why this replica is not ready.
-    pub fn not_ready(&self) -> Option<String> {
-        match &*self.state.lock() {
-            Phase::Starting => Some("starting".to_owned()),
-            Phase::NoCrd(why) => Some(why.clone()),
-            Phase::Leading(at) if at.elapsed() > SILENCE => Some(format!(
-                "the API server has not responded for {} s",
-                at.elapsed().as_secs()
-            )),
-            Phase::Standby | Phase::Leading(_) => None,
-        }
-    }
-}
 
 /// Serves `/healthz`, `/readyz` and `/metrics` until cancelled.
 pub async fn serve(

@@ -11,15 +11,18 @@ use serde_json::Value;
 
 use crate::{
     data::{
+        cell::{
+            Cell, CellId,
+            target::{IndexName, Target, as_target, cell as cell_target, readers_of},
+        },
         key::Space,
         range::{KeyRange, ROW_TAIL},
+        reads::{ReadSet, Window},
         record,
         view::{Direction, View},
     },
     deploy::Deployment,
-    derived::{Cell, CellId, IndexName, Target, as_target, cell_target, readers_of},
     error::ViewError,
-    txn::reads::{ReadSet, Window},
 };
 use bound::bound;
 

@@ -14,13 +14,13 @@ use sha2::{Digest, Sha256};
 
 use crate::{
     data::{
+        cell::{Cell, CellId},
         key::Space,
         range::{KeyRange, ROW_TAIL},
         record,
         view::{Direction, View},
     },
     deploy::{self, Deployment},
-    derived::{Cell, CellId},
     error::ViewError,
     partition::owner_of,
     txn::receipt::{self, Ended},

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     data::{
+        cell::CellId,
         codec,
         key::{Space, meta},
         range::{KeyRange, ROW_TAIL},
@@ -24,10 +25,12 @@ use crate::{
         Deployment,
         fill::{FillError, Filler},
     },
-    derived::CellId,
     error::ViewError,
+    jobs::{counts, is_hidden},
     txn::receipt::{self, Ended, IdempotencyKey, Receipt, Scope},
 };
+
+pub use crate::txn::derived::Roots;
 
 /// The highest revision that JavaScript can represent exactly.
 pub const LAST_REVISION: Revision = Revision(1 << 53);
@@ -192,7 +195,11 @@ pub fn write(
             Line::Row(row) => {
                 let bad = |why| ImportError::Bad(format!("row {} of {}: {why}", row.id, row.table));
                 write_row(view, deployment, mark.revision, row, &mut patch)?.map_err(bad)?;
-                crate::jobs::counts::import(view, row, &mut patch)?;
+                if is_hidden(&row.table) {
+                    let job = serde_json::from_str(row.value.get());
+                    let job = job.map_err(|why| bad(why.to_string()))?;
+                    counts::import(view, row, &job, &mut patch)?;
+                }
                 mark.written.rows += 1;
             }
             Line::Receipt(line) => {
@@ -292,10 +299,6 @@ fn write_receipt(line: &ReceiptLine, patch: &mut PatchBuilder) -> Result<(), Str
     receipt::record(patch, &scope, &key, &receipt);
     Ok(())
 }
-
-/// Cells to be made roots and evaluated.
-#[derive(Debug, Clone, Default)]
-pub struct Roots(pub(crate) Vec<CellId>);
 
 impl Roots {
     /// The roots listed in a page.

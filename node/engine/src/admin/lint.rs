@@ -7,17 +7,18 @@
 use flower_api::manifest::{Manifest, Materialize, OnError};
 use serde::Serialize;
 
-use crate::js::{BundleError, Isolate, Limits};
+use crate::js::{
+    BundleError, Isolate, Limits,
+    tokens::{Token, tokens},
+};
 use missing::{Function, Missing};
 use source::Source;
 pub use source::location;
-use tokens::{Token, tokens};
 
 mod globals;
 pub mod missing;
 mod source;
 mod state;
-pub(crate) mod tokens;
 mod trial;
 
 /// The findings for a bundle.

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 
 /// A table of `state.redb`. The numbers are part of the disk and wire formats.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -109,4 +110,21 @@ pub mod meta {
     pub const CRON: &[u8] = b"cron\0";
     /// Checksum of the export that was imported last.
     pub const IMPORTED: &[u8] = b"imported";
+}
+
+/// A temporary key. Most fit on the stack.
+pub(crate) type Key = SmallVec<[u8; INLINE]>;
+const INLINE: usize = 96;
+
+#[inline]
+pub(crate) fn join<const N: usize>(parts: [&[u8]; N]) -> Key {
+    let (mut inline, mut length) = ([0_u8; INLINE], 0);
+    for part in parts {
+        let Some(target) = inline.get_mut(length..length + part.len()) else {
+            return parts.concat().into();
+        };
+        target.copy_from_slice(part);
+        length += part.len();
+    }
+    Key::from_buf_and_len(inline, length)
 }

@@ -56,8 +56,8 @@ pub trait View: Send + Sync {
     }
 
     /// The partition that this view shows.
-    fn partition(&self) -> &crate::partition::Partition {
-        const { &crate::partition::Partition::ROOT }
+    fn partition(&self) -> &crate::data::partition::Partition {
+        const { &crate::data::partition::Partition::ROOT }
     }
 }
 

@@ -53,8 +53,8 @@ mod tests {
     use super::*;
     use crate::{
         PatchBuilder,
+        data::view::MemoryView,
         deploy::record::{Active, encode_active},
-        view::MemoryView,
     };
 
     #[test]

@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 use super::{Deployment, record::damaged, walk::Stretch};
 use crate::{
     data::{
+        cell::Generation,
         index::StoredIndex,
         key::{Space, meta},
         record::Row,
         types::{self, Errors},
         view::View,
     },
-    derived::Generation,
     error::ViewError,
 };
 
@@ -71,7 +71,7 @@ impl Fitting {
         if errors.0.is_empty() {
             return None;
         }
-        let (table, what) = (crate::jobs::schema::label(&self.table), &self.what);
+        let (table, what) = (crate::data::jobs::label(&self.table), &self.what);
         let errors: String = errors.text().chars().take(MISFIT_CHARS).collect();
         Some(format!(
             "{table} has rows that do not match the new schema: the deployment {what}; \

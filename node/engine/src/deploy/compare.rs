@@ -6,7 +6,7 @@ use flower_api::manifest::{Derived, FieldType, Function, Manifest, Materialize};
 use serde::Serialize;
 
 use super::diff::{Change, declaration, diff, input_type, widens};
-use crate::jobs::schema::{self, is_hidden, label};
+use crate::data::jobs::{is_hidden, label};
 
 /// The consequence of a difference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -53,7 +53,7 @@ pub fn compare(before: &Manifest, after: &Manifest) -> Vec<Difference> {
         }
     }
     derived(before, after, &mut out);
-    for what in schema::changes(before, after) {
+    for what in super::jobs::changes(before, after) {
         push(&mut out, Impact::Safe, what);
     }
     out.sort_by_key(|difference| std::cmp::Reverse(difference.impact));

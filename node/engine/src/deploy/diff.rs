@@ -278,10 +278,6 @@ pub(super) fn diff(old: &Manifest, new: &Manifest) -> Vec<Change> {
     }
     derived(old, new, &mut out);
     code(old, new, &mut out);
-    out.extend(
-        crate::jobs::schema::changes(old, new)
-            .into_iter()
-            .map(Change::Code),
-    );
+    out.extend(super::jobs::changes(old, new).into_iter().map(Change::Code));
     out
 }

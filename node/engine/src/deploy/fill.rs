@@ -11,11 +11,11 @@ use crate::{
         index::{Entries, StoredIndex},
         key::Space,
         range::KeyRange,
+        reads::{ReadSetBuilder, window_of},
         record::{self, Row},
         view::{Direction, PatchBuilder, View, scan_merged},
     },
     error::ViewError,
-    txn::reads::{ReadSetBuilder, window_of},
 };
 
 /// Why a row was not indexed.

@@ -8,7 +8,7 @@ use flower_api::Revision;
 use serde::{Deserialize, Serialize};
 
 use super::{Deployment, record};
-use crate::{PatchBuilder, Space, View, ViewError, derived::Generation};
+use crate::{PatchBuilder, Space, View, ViewError, data::cell::Generation};
 
 /// Prefix of the keys of shared bundles.
 pub(crate) const SHARED: &[u8] = b"=";

@@ -22,12 +22,12 @@ use super::{
 };
 use crate::{
     data::{
+        cell::Generation,
+        jobs::{is_hidden, label},
         key::{Space, meta},
         view::{PatchBuilder, View},
     },
-    derived::Generation,
     error::ViewError,
-    jobs::schema::{self, is_hidden, label},
 };
 
 /// The most rows, over all tables, that are validated during planning. A backfill checks the rest.
@@ -148,7 +148,7 @@ pub(super) fn replace(
     after: &Manifest,
 ) -> Result<(), ViewError> {
     let Some(before) = before else { return Ok(()) };
-    schema::retire(patch, &before.manifest, after);
+    super::jobs::retire(patch, &before.manifest, after);
     if before.hash != hash {
         history::retire(view, patch, &before.hash, hash)?;
     }
@@ -448,7 +448,7 @@ impl<'a> Planner<'a> {
 
 /// The error for a table that must be empty but is not.
 pub(super) fn not_empty(table: &str, rows: u64, why: &str) -> String {
-    if let Some((kind, name)) = schema::owner(table) {
+    if let Some((kind, name)) = crate::data::jobs::owner(table) {
         return format!(
             "{kind} {name} cannot be removed while it has pending or failed jobs ({}); let them \
              finish, or run `flower {kind}s cancel {name} --all`",

@@ -11,10 +11,10 @@ use sha2::{Digest, Sha256};
 use super::{Deployment, Layout, layout};
 use crate::{
     data::{
+        cell::Generation,
         key::{Space, meta},
         view::View,
     },
-    derived::Generation,
     error::ViewError,
 };
 

@@ -7,6 +7,7 @@ use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 use super::{Deployment, build, record as stored, walk};
 use crate::{
     data::{
+        cell::{CellId, Generation},
         codec,
         index::totals_prefix,
         key::{Space, meta},
@@ -14,7 +15,6 @@ use crate::{
         record,
         view::{Direction, Patch, PatchBuilder, View},
     },
-    derived::{CellId, Generation},
     error::ViewError,
 };
 

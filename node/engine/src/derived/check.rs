@@ -6,12 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use flower_api::manifest::Materialize;
 
-use super::{
-    cell::{Cell, CellId, Generation},
-    target, values,
-};
 use crate::{
     data::{
+        cell::{Cell, CellId, Generation, target},
         key::Space,
         range::{KeyRange, ROW_TAIL},
         record,
@@ -19,6 +16,7 @@ use crate::{
     },
     deploy::Deployment,
     error::ViewError,
+    txn::derived::values,
 };
 
 /// Returns one line per violated invariant of the deployment's cells:

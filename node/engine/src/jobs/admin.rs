@@ -8,14 +8,13 @@ use flower_api::{
 };
 use serde_json::json;
 
-use super::{
-    Store, counts, cron, rejected,
-    schema::{BY_DUE, table_name},
-    transaction, upcoming,
-};
+use super::{Store, counts, cron, rejected, schema::BY_DUE, transaction, upcoming};
 use crate::{
     CallError, Deployment, Space, Stamp, View, ViewError,
-    data::codec,
+    data::{
+        codec,
+        jobs::{cron_key, table_name},
+    },
     txn::transaction::{DbError, Transaction},
 };
 
@@ -35,7 +34,7 @@ pub fn summaries(
             false
         })?;
         let (pending, failed) = if declaration.kind == Kind::Cron {
-            let run = cron::decode(view.get(Space::Meta, &cron::key(name))?)?;
+            let run = cron::decode(view.get(Space::Meta, &cron_key(name))?)?;
             (1, run.as_ref().is_some_and(cron::has_failed).into())
         } else {
             let counts = counts::total(view, &table_name(declaration.kind, name))?;

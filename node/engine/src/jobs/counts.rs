@@ -9,10 +9,9 @@ use bytes::Bytes;
 use flower_api::{Revision, export::Row, jobs::Job};
 
 use crate::{
-    Direction, PatchBuilder, Space, View, ViewError, admin::import::ImportError, data::key::meta,
+    Direction, PatchBuilder, Space, View, ViewError,
+    data::jobs::{COUNT_SHARDS, count_key},
 };
-
-const SHARDS: u64 = 16;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Counts {
@@ -52,21 +51,8 @@ impl Counts {
     }
 }
 
-pub(super) fn key(table: &str, revision: Revision) -> Vec<u8> {
-    [
-        meta::JOB_COUNTS,
-        table.as_bytes(),
-        &[0, (revision.0 % SHARDS) as u8],
-    ]
-    .concat()
-}
-
-fn keys(table: &str) -> impl Iterator<Item = Vec<u8>> {
-    (0..SHARDS).map(move |shard| key(table, Revision(shard)))
-}
-
 pub(super) fn total(view: &dyn View, table: &str) -> Result<Counts, ViewError> {
-    let [first, last] = [0, SHARDS - 1].map(|shard| key(table, Revision(shard)));
+    let [first, last] = [0, COUNT_SHARDS - 1].map(|shard| count_key(table, Revision(shard)));
     let (from, to) = (Bound::Included(&first[..]), Bound::Included(&last[..]));
     let mut shards = Vec::new();
     view.scan(
@@ -82,22 +68,14 @@ pub(super) fn total(view: &dyn View, table: &str) -> Result<Counts, ViewError> {
     shards.into_iter().try_fold(Counts::default(), Counts::plus)
 }
 
-pub(super) fn clear(patch: &mut PatchBuilder, table: &str) {
-    keys(table).for_each(|key| patch.delete(Space::Meta, key));
-}
-
-/// Counts an imported row if it is a job.
+/// Counts an imported job.
 pub(crate) fn import(
     view: &dyn View,
     row: &Row,
+    job: &Job,
     patch: &mut PatchBuilder,
-) -> Result<(), ImportError> {
-    if !super::is_hidden(&row.table) {
-        return Ok(());
-    }
-    let job = serde_json::from_str(row.value.get())
-        .map_err(|why| ImportError::Bad(format!("row {} of {}: {why}", row.id, row.table)))?;
-    let key = key(&row.table, row.version);
+) -> Result<(), ViewError> {
+    let key = count_key(&row.table, row.version);
     let shard = match patch.get(Space::Meta, &key) {
         Some(written) => written.cloned(),
         None => view.get(Space::Meta, &key)?,
@@ -105,7 +83,7 @@ pub(crate) fn import(
     patch.put(
         Space::Meta,
         key,
-        Counts::change(None, Some(&job)).plus(shard)?.encode(),
+        Counts::change(None, Some(job)).plus(shard)?.encode(),
     );
     Ok(())
 }

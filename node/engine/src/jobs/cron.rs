@@ -13,13 +13,9 @@ use jiff::{
 };
 use serde_json::json;
 
-use crate::{ViewError, data::key::meta};
+use crate::ViewError;
 
 const MAX_EXPRESSION_BYTES: usize = 256;
-
-pub(super) fn key(name: &str) -> Vec<u8> {
-    [meta::CRON, name.as_bytes()].concat()
-}
 
 pub(super) fn decode(record: Option<Bytes>) -> Result<Option<Job>, ViewError> {
     let job = record

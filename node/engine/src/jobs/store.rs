@@ -3,13 +3,10 @@
 use flower_api::jobs::{Declaration, Job, Kind};
 use serde_json::{Value, json};
 
-use super::{
-    counts::{self, Counts},
-    cron,
-    schema::{self, BY_KEY},
-};
+use super::{counts::Counts, cron, schema::BY_KEY};
 use crate::{
     Space,
+    data::jobs::{count_key, cron_key, table_name},
     txn::{
         cursor::Wanted,
         transaction::{Result, Transaction, damaged},
@@ -33,7 +30,7 @@ impl<'a> Store<'a> {
         let declaration = declaration
             .ok_or_else(|| format!("the application has no timer or queue '{name:.64}'"))?;
         Ok(Self {
-            table: schema::table_name(declaration.kind, name),
+            table: table_name(declaration.kind, name),
             now: tx.wall_ms,
             tx,
             name,
@@ -48,7 +45,7 @@ impl<'a> Store<'a> {
     pub(super) fn get(&mut self, id: &str) -> Result<Option<Job>> {
         if self.is_cron() {
             return Ok(cron::decode(
-                self.tx.read(Space::Meta, &cron::key(self.name))?,
+                self.tx.read(Space::Meta, &cron_key(self.name))?,
             )?);
         }
         let row = self.tx.get(&self.table, id)?;
@@ -92,11 +89,9 @@ impl<'a> Store<'a> {
             error.truncate(error.floor_char_boundary(ERROR_BYTES));
         }
         if self.is_cron() {
-            return self.tx.put(
-                Space::Meta,
-                cron::key(self.name),
-                Some(encode(&new)?.into()),
-            );
+            return self
+                .tx
+                .put(Space::Meta, cron_key(self.name), Some(encode(&new)?.into()));
         }
         self.write(&new, |tx, table, row| tx.replace(table, &old.id, row))?;
         self.count(Some(old), Some(&new))
@@ -126,7 +121,7 @@ impl<'a> Store<'a> {
         if change == Counts::default() {
             return Ok(());
         }
-        let key = counts::key(&self.table, self.tx.stamp.revision);
+        let key = count_key(&self.table, self.tx.stamp.revision);
         let shard = change.plus(self.tx.read(Space::Meta, &key)?)?;
         self.tx.put(Space::Meta, key, Some(shard.encode()))
     }

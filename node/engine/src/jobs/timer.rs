@@ -4,13 +4,14 @@ use std::ops::Bound;
 
 use flower_api::jobs::{Changed, Job, Kind};
 
-use super::{
-    Store, cron,
-    schema::{BY_DUE, table_name},
-};
+use super::{Store, cron, schema::BY_DUE};
 use crate::{
     Deployment, Direction, Space, View, ViewError,
-    data::{codec, record},
+    data::{
+        codec,
+        jobs::{cron_key, table_name},
+        record,
+    },
     txn::transaction::Result,
 };
 
@@ -45,7 +46,7 @@ pub fn upcoming(
         name: name.to_owned(),
     };
     if declaration.kind == Kind::Cron {
-        let run = cron::decode(view.get(Space::Meta, &cron::key(name))?)?;
+        let run = cron::decode(view.get(Space::Meta, &cron_key(name))?)?;
         if let Some(at) = run.map_or(Some(0), |run| run.due_at) {
             visit(due(at, ""));
         }

@@ -4,8 +4,10 @@
 //! list, or the last variable, operator or call inside it. In `f(g(x))` both calls have the
 //! position of `x`, so the message names both.
 
-use super::engine::BUNDLE_NAME;
-use crate::admin::lint::tokens::{Token, is_word, tokens};
+use super::{
+    engine::BUNDLE_NAME,
+    tokens::{Token, is_word, tokens},
+};
 
 /// QuickJS's message.
 pub(super) const NOT_A_FUNCTION: &str = "not a function";

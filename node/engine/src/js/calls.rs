@@ -12,19 +12,18 @@ use flower_api::{
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::{builtin, engine::Outcome, integers, names};
 use crate::{
     data::{
+        cell::DERIVED_ERROR,
         record,
         types::{self, Errors},
     },
-    derived::DERIVED_ERROR,
     error::CallError,
     limits::{Limits, setting},
     problem,
     txn::cursor::BAD_CURSOR,
 };
-
-use super::{builtin, engine::Outcome, integers, names};
 
 /// Characters of a thrown error that are kept.
 const LOG_CHARS: usize = 4_000;

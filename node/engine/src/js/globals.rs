@@ -11,8 +11,7 @@ use std::rc::Rc;
 
 use rquickjs::{Ctx, Error, Function, Object, qjs};
 
-use super::{engine::script, host::Slot, meter::Meter, source_map};
-use crate::admin::lint::tokens::is_word;
+use super::{engine::script, host::Slot, meter::Meter, source_map, tokens::is_word};
 pub(super) use native::Random;
 
 const BINARY: u8 = 1;

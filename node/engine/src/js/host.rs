@@ -6,21 +6,20 @@ use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
 use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, object::Property};
 
-use crate::{
-    LogScope,
-    derived::{Ended, Step},
-    error::CallError,
-    txn::{
-        cursor::{BAD_CURSOR, Wanted},
-        transaction::{DbError, Transaction},
-    },
-};
-
 use super::{
     callee,
     calls::UNIQUE_ERROR,
     meter::Meter,
     row::{Row, frozen},
+};
+use crate::{
+    LogScope,
+    error::CallError,
+    txn::{
+        cursor::{BAD_CURSOR, Wanted},
+        derived::{Ended, Step},
+        transaction::{DbError, Transaction},
+    },
 };
 
 /// The most lines that one call may log.

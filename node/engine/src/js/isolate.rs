@@ -25,19 +25,19 @@ use super::{
     meter::Meter,
     source_map::SourceMap,
 };
-
 use crate::{
     LogScope,
-    admin::import::Roots,
-    data::view::{PatchBuilder, View},
+    data::{
+        reads::ReadSet,
+        view::{PatchBuilder, View},
+    },
     deploy::{self, Build, Deployment, PageTask},
-    derived::{Building, PAGE_ROWS},
     error::CallError,
     limits::setting,
     problem,
     txn::{
         cursor::BAD_CURSOR,
-        reads::ReadSet,
+        derived::{Building, PAGE_ROWS, Roots},
         transaction::{DbError, Transaction},
     },
 };

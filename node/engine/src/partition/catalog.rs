@@ -10,11 +10,15 @@ use flower_api::{
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{
-    Floor, Partition,
-    keys::{Key, join},
+use super::Floor;
+use crate::{
+    Direction, PatchBuilder, Space, View, ViewError,
+    data::{
+        codec,
+        key::{Key, join},
+        partition::Partition,
+    },
 };
-use crate::{Direction, PatchBuilder, Space, View, ViewError, data::codec};
 
 const FORMAT: u8 = 1;
 

@@ -10,10 +10,14 @@ use flower_api::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Partition, Records,
+    Records,
     catalog::{self, Config, Reservation},
 };
-use crate::{CallError, PatchBuilder, Space, View, ViewError, data::key::meta, sequencer::Drawn};
+use crate::{
+    CallError, PatchBuilder, Space, View, ViewError,
+    data::{key::meta, partition::Partition},
+    limits::Drawn,
+};
 
 /// A command for the sequencer. Groups exchange these as postcard, so only append variants.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

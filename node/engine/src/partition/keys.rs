@@ -5,17 +5,16 @@
 //! [`shards`] describes the keys of receipts.
 
 use bytes::Bytes;
-use smallvec::SmallVec;
 
-use super::{
-    Partition,
-    catalog::{List, TENANCIES},
-    shards,
-};
+use super::catalog::{List, TENANCIES};
 use crate::{
     Patch, PatchBuilder, ReadSet, Space, View, ViewError, Write,
-    data::key::meta,
+    data::{
+        key::{Key, join, meta},
+        partition::Partition,
+    },
     deploy::{Build, layout},
+    txn::receipt::shards,
 };
 
 /// The range of the engine's keys in the data spaces.
@@ -57,23 +56,6 @@ pub fn metadata_owner(space: Space, key: &[u8]) -> Option<&[u8]> {
         Some(rest) => rest.split(|byte| *byte == 0).next(),
         None => key.strip_prefix(TENANCIES)?.strip_prefix(b"\0"),
     }
-}
-
-/// A temporary key. Most fit on the stack.
-pub(super) type Key = SmallVec<[u8; INLINE]>;
-const INLINE: usize = 96;
-
-#[inline]
-pub(super) fn join<const N: usize>(parts: [&[u8]; N]) -> Key {
-    let (mut inline, mut length) = ([0_u8; INLINE], 0);
-    for part in parts {
-        let Some(room) = inline.get_mut(length..length + part.len()) else {
-            return parts.concat().into();
-        };
-        room.copy_from_slice(part);
-        length += part.len();
-    }
-    Key::from_buf_and_len(inline, length)
 }
 
 impl Partition {

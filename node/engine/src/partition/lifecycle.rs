@@ -9,11 +9,15 @@ use flower_api::{
 };
 
 use super::{
-    Change, Floor, Partition,
+    Change, Floor,
     catalog::{self, List, Reservation, State, Tenancy},
     command::{Step, conflict},
 };
-use crate::{CallError, Space, ViewError, data::key::meta, txn::receipt::trimmed_ms};
+use crate::{
+    CallError, Space, ViewError,
+    data::{key::meta, partition::Partition},
+    txn::receipt::trimmed_ms,
+};
 
 impl Step<'_> {
     pub fn reserve(&mut self, partition: &Partition, new: &Reservation) -> Result<(), ViewError> {

@@ -5,8 +5,11 @@ use std::ops::Bound;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Partition, catalog::List, command::Step, owner_of};
-use crate::{Direction, Space, View, ViewError, Write, deploy::layout, txn::receipt};
+use super::{catalog::List, command::Step, owner_of};
+use crate::{
+    Direction, Space, View, ViewError, Write, data::partition::Partition, deploy::layout,
+    txn::receipt,
+};
 
 /// A batch is full at either limit.
 const BATCH_BYTES: usize = 256 << 10;

@@ -6,13 +6,12 @@ use bytes::Bytes;
 use flower_api::{ClusterId, partitions::GroupAddresses};
 
 use super::{
-    Partition,
     catalog::{self, Config, List, Tenancy},
     command::{Step, conflict},
 };
 use crate::{
     CallError, DeployError, Deployment, Direction, Patch, PatchBuilder, Space, View, ViewError,
-    data::key::meta,
+    data::{key::meta, partition::Partition},
     deploy::{self, FailedBuild, layout},
 };
 

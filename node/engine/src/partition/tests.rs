@@ -5,13 +5,16 @@ use std::ops::Bound;
 use flower_api::{GroupId, Revision};
 use proptest::prelude::*;
 
+use std::sync::Arc;
+
 use super::{catalog::State, *};
+use crate::txn::receipt::shards;
 use crate::{
     Direction, PatchBuilder, Space, View,
+    admin::export,
     data::view::MemoryView,
-    export,
-    receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
-    sequencer::Drawn,
+    limits::Drawn,
+    txn::receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
 
 const CREATE: Change = Change::Create {
@@ -97,7 +100,7 @@ proptest! {
         if let Ok(command) = postcard::from_bytes(&encoded) {
             run(&mut group, &command);
         }
-        prop_assert!(crate::import::is_empty(&Partition::ROOT.within(&group)).unwrap());
+        prop_assert!(crate::admin::import::is_empty(&Partition::ROOT.within(&group)).unwrap());
     }
 }
 

@@ -7,11 +7,11 @@ use std::{
 
 use bytes::Bytes;
 
-use super::{
-    Partition,
-    keys::{Key, ROOT_START, is_metadata},
+use super::keys::{ROOT_START, is_metadata};
+use crate::{
+    Direction, Space, View, ViewError,
+    data::{key::Key, partition::Partition},
 };
-use crate::{Direction, Space, View, ViewError};
 
 struct Scoped<G> {
     partition: Partition,

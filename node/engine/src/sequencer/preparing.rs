@@ -7,8 +7,11 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use super::{Command, Drawn, JobId, Prepared};
-use crate::{data::view::Patch, txn::reads::ReadSet};
+use super::{Command, JobId, Prepared};
+use crate::{
+    data::{reads::ReadSet, view::Patch},
+    limits::Drawn,
+};
 
 /// Commands validated without a conflict before one more is evaluated concurrently.
 const GROWTH_INTERVAL: usize = 16;

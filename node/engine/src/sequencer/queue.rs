@@ -58,7 +58,7 @@ impl Queue {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{partition::Partition, sequencer::Mark};
+    use crate::{data::partition::Partition, sequencer::Mark};
 
     #[test]
     fn busy_partitions_neither_block_nor_delay_a_quiet_one() {

@@ -16,16 +16,15 @@ use flower_api::{
 use crate::{
     data::{
         entry::{Entry, EntryKind},
+        partition::Partition,
+        reads::ReadSet,
         view::Patch,
     },
     deploy::{Hopeless, PageEnd},
     jobs::{self, Due},
-    limits::Stamp,
-    partition::{self, Floor, Partition},
-    txn::{
-        reads::ReadSet,
-        receipt::{Fingerprint, IdempotencyKey, Receipt, Scope},
-    },
+    limits::Drawn,
+    partition::{self, Floor},
+    txn::receipt::{Fingerprint, IdempotencyKey, Receipt, Scope},
 };
 
 /// Identifies a waiting caller. Assigned by the node and never reused.
@@ -48,36 +47,6 @@ pub struct Now {
     pub mono_ms: u64,
     /// Milliseconds since 1970.
     pub wall_ms: u64,
-}
-
-/// The revision, timestamp and seed assigned to a command on admission.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Drawn {
-    /// The revision. A failed command leaves a gap.
-    pub revision: Revision,
-    /// The timestamp, in ms since 1970. It is never below that of an earlier command.
-    pub now_ms: u64,
-    /// The leader's wall clock, in ms since 1970. Expiry uses this, because after the clock has
-    /// jumped ahead, `now_ms` stays ahead until real time catches up.
-    pub wall_ms: u64,
-    /// The seed for random numbers.
-    pub seed: u64,
-}
-
-impl From<Drawn> for Stamp {
-    fn from(drawn: Drawn) -> Self {
-        let Drawn {
-            revision,
-            now_ms,
-            seed,
-            ..
-        } = drawn;
-        Self {
-            now_ms,
-            revision,
-            seed,
-        }
-    }
 }
 
 /// A call of a mutation.

@@ -8,26 +8,26 @@ use bytes::Bytes;
 use flower_api::{manifest::FieldType, plain};
 use serde_json::{Map, Value, json};
 
+use super::{
+    derived,
+    transaction::{DbError, Result, Transaction, damaged, declared},
+    versions::{NOW, Version},
+};
 use crate::{
     data::{
+        cell::target::IndexName,
         index::{StoredIndex, totals_prefix},
         key::Space,
         range::{self, IdTail, KeyRange, ROW_TAIL},
+        reads::{self, Window},
         record,
         totals::Totals,
         types,
         view::{Direction, scan_merged},
     },
     deploy::Deployment,
-    derived::{self, IndexName},
     limits::setting,
     problem,
-};
-
-use super::{
-    moments::{Moment, NOW},
-    reads::{self, Window},
-    transaction::{DbError, Result, Transaction, damaged, declared},
 };
 
 /// A chunk ends with the row that reaches this size.
@@ -75,7 +75,7 @@ pub(crate) struct Cursor {
     /// Key of the last row that was read.
     last: Option<Vec<u8>>,
     /// The version of the write set that it reads.
-    moment: Moment,
+    version: Version,
 }
 
 impl Cursor {
@@ -110,7 +110,7 @@ impl Transaction {
     pub fn open(&mut self, wanted: &Wanted) -> Result<usize> {
         let mut cursor = self.cursor(wanted)?;
         if self.writable && !self.graph.evaluating() {
-            cursor.moment = self.moments.open();
+            cursor.version = self.versions.open();
         }
         self.cursors.push(cursor);
         Ok(self.cursors.len() - 1)
@@ -161,7 +161,7 @@ impl Transaction {
             direction,
             remaining: wanted.limit,
             last: None,
-            moment: NOW,
+            version: NOW,
         })
     }
 
@@ -232,7 +232,7 @@ impl Transaction {
         take: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<()> {
         let (space, direction) = (cursor.space, cursor.direction);
-        let walked = self.scan_at(cursor.moment, space, &cursor.range, direction, most, take)?;
+        let walked = self.scan_at(cursor.version, space, &cursor.range, direction, most, take)?;
         if let (Some((window, present)), Source::Index(name)) = (walked, &cursor.source) {
             self.graph.read_window(name, window, present);
         }
@@ -255,7 +255,7 @@ impl Transaction {
 
     fn scan_at(
         &mut self,
-        moment: Moment,
+        version: Version,
         space: Space,
         range: &KeyRange,
         direction: Direction,
@@ -266,8 +266,8 @@ impl Transaction {
             return Ok(None);
         }
         let (from, to) = (refs(&range.from), refs(&range.to));
-        let (moments, patch) = (&self.moments, &self.patch);
-        let written = moments.range(moment, patch, space, (from, to), direction);
+        let (versions, patch) = (&self.versions, &self.patch);
+        let written = versions.range(version, patch, space, (from, to), direction);
         let (cost, limits, deadline) = (&mut self.cost, &self.limits, &self.deadline);
         let (mut left, mut over, mut present) = (most, Ok(()), false);
         let mut end = None;
@@ -311,7 +311,7 @@ impl Transaction {
         }
         let id = cursor.id(key).ok_or_else(|| damaged(&cursor.table, "?"))?;
         let body = match cursor.source {
-            Source::Index(_) => self.row_body(cursor.moment, &cursor.table, &id)?,
+            Source::Index(_) => self.row_body(cursor.version, &cursor.table, &id)?,
             _ => record::body(value).map(str::to_owned),
         };
         let body = body.ok_or_else(|| damaged(&cursor.table, &id))?;
@@ -375,8 +375,8 @@ impl Transaction {
 
     /// Closes a range, which releases the old values that only it could still see.
     pub fn close(&mut self, number: usize) -> Result<()> {
-        let moment = self.opened(number)?.moment;
-        self.moments.close(moment);
+        let version = self.opened(number)?.version;
+        self.versions.close(version);
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use flower_api::manifest::Table;
 use super::transaction::{DbError, Result, Transaction};
 use crate::{
     data::{
+        cell::target::IndexName,
         index::{Entries, StoredIndex},
         key::Space,
         range::KeyRange,
@@ -13,7 +14,6 @@ use crate::{
         view::Direction,
     },
     deploy::Deployment,
-    derived::IndexName,
 };
 
 /// The effect of one row's write on one index.

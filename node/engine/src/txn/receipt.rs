@@ -2,6 +2,8 @@
 //! as its effects. These are pure functions of a [`View`] and the time; the sequencer decides when
 //! mutations run.
 
+pub(crate) mod shards;
+
 use std::{fmt, ops::Bound, str::FromStr};
 
 use bytes::Bytes;
@@ -21,7 +23,6 @@ use crate::{
         view::{Direction, PatchBuilder, View},
     },
     error::ViewError,
-    partition::shards,
 };
 
 /// Format of receipts on disk; the byte after the revision.

@@ -6,26 +6,25 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flower_api::{manifest::Table, plain};
 
+use super::{
+    cursor::Cursor,
+    derived::{BackfillWrites, Building, Graph},
+    indexes,
+    versions::{NOW, Version, Versions},
+};
 use crate::{
     data::{
         codec,
         key::{Space, meta},
         range::ROW_TAIL,
+        reads::ReadSetBuilder,
         record::{self, Row},
         view::{PatchBuilder, View},
     },
     deploy::{Deployment, is_planted},
-    derived::{BackfillWrites, Building, Graph},
     error::{CallError, ViewError},
     limits::{Cost, Deadline, Limits, Stamp, setting},
     problem,
-};
-
-use super::{
-    cursor::Cursor,
-    indexes,
-    moments::{Moment, Moments, NOW},
-    reads::ReadSetBuilder,
 };
 
 /// Why an operation failed.
@@ -73,7 +72,7 @@ pub(crate) struct Transaction {
     pub(crate) patch: PatchBuilder,
     pub(crate) cursors: Vec<Cursor>,
     /// Earlier versions of the write set, for open loops.
-    pub(crate) moments: Moments,
+    pub(crate) versions: Versions,
     pub(crate) cost: Cost,
     pub(crate) limits: Limits,
     pub(crate) deadline: Deadline,
@@ -88,7 +87,7 @@ pub(crate) struct Transaction {
     /// Set if this transaction evaluates a backfill batch.
     pub(crate) building: Option<Building>,
     /// Its writes on behalf of a concurrent backfill.
-    pub(crate) aside: BackfillWrites,
+    pub(crate) backfill_writes: BackfillWrites,
     minted: u32,
     patch_bytes: u64,
 }
@@ -109,7 +108,7 @@ impl Transaction {
             deployment,
             patch: PatchBuilder::new(),
             cursors: Vec::new(),
-            moments: Moments::default(),
+            versions: Versions::default(),
             cost: Cost::default(),
             limits,
             deadline,
@@ -120,7 +119,7 @@ impl Transaction {
             wall_ms: stamp.now_ms,
             caller: Default::default(),
             building: None,
-            aside: BackfillWrites::default(),
+            backfill_writes: BackfillWrites::default(),
             minted: 0,
             patch_bytes: 0,
         }
@@ -129,7 +128,7 @@ impl Transaction {
     /// Returns the cost and the writes.
     pub fn finish(self) -> (Cost, PatchBuilder) {
         let mut patch = self.patch;
-        patch.add(self.aside.into_patch());
+        patch.add(self.backfill_writes.into_patch());
         (self.cost, patch)
     }
 
@@ -189,8 +188,8 @@ impl Transaction {
         self.read_at(NOW, space, key)
     }
 
-    fn read_at(&mut self, moment: Moment, space: Space, key: &[u8]) -> Result<Option<Bytes>> {
-        let found = match self.moments.get(moment, space, key, &self.patch) {
+    fn read_at(&mut self, version: Version, space: Space, key: &[u8]) -> Result<Option<Bytes>> {
+        let found = match self.versions.get(version, space, key, &self.patch) {
             Some(written) => written.cloned(),
             None => {
                 let cell =
@@ -209,14 +208,14 @@ impl Transaction {
     /// The stored body of a row at a version of the write set.
     pub(crate) fn row_body(
         &mut self,
-        moment: Moment,
+        version: Version,
         table: &str,
         id: &str,
     ) -> Result<Option<String>> {
         if !codec::is_id(id) {
             return Ok(None);
         }
-        let found = self.read_at(moment, Space::Data, &record::row_key(table, id))?;
+        let found = self.read_at(version, Space::Data, &record::row_key(table, id))?;
         self.graph.read_row(table, id, found.is_some());
         let Some(value) = found else {
             return Ok(None);
@@ -391,7 +390,7 @@ impl Transaction {
 
     /// Discards this call's write of a key.
     pub(crate) fn unput(&mut self, space: Space, key: &[u8]) {
-        self.moments.keep(space, key, &self.patch);
+        self.versions.keep(space, key, &self.patch);
         if let Some(written) = self.patch.get(space, key) {
             self.patch_bytes -= size(key, written);
             self.patch.forget(space, key);
@@ -399,7 +398,7 @@ impl Transaction {
     }
 
     pub(crate) fn put(&mut self, space: Space, key: Vec<u8>, value: Option<Bytes>) -> Result<()> {
-        self.moments.keep(space, &key, &self.patch);
+        self.versions.keep(space, &key, &self.patch);
         let before = self.patch.get(space, &key).map_or(0, |old| size(&key, old));
         self.patch_bytes += size(&key, value.as_ref());
         self.patch_bytes -= before;
@@ -408,10 +407,10 @@ impl Transaction {
             None => self.patch.delete(space, key),
         }
         self.within_bytes(self.patch_bytes)?;
-        if self.moments.bytes() > self.limits.patch_bytes {
-            self.moments.trim();
+        if self.versions.bytes() > self.limits.patch_bytes {
+            self.versions.trim();
         }
-        self.within_bytes(self.moments.bytes())
+        self.within_bytes(self.versions.bytes())
     }
 
     /// Enforces the write limit on all memory that the call retains, not just its patch.

@@ -64,14 +64,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{
-        data::{
-            key::Space,
-            range::{self, IdTail},
-            record,
-        },
-        derived::{IndexName, Target, as_target},
-        txn::reads::window_of,
+    use crate::data::{
+        cell::target::{IndexName, Target, as_target},
+        key::Space,
+        range::{self, IdTail},
+        reads::window_of,
+        record,
     };
 
     /// The decoded bounds of a range of an index over a string, a number and a string.

@@ -3,11 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{
-    is,
-    source::Source,
-    tokens::{Token, tokens},
-};
+use super::{is, source::Source};
+use crate::js::tokens::{Token, tokens};
 
 fn remedy(global: &str) -> Option<&'static str> {
     Some(match global {

@@ -6,7 +6,8 @@ use std::ops::Range;
 use flower_api::manifest::Manifest;
 use serde::Serialize;
 
-use super::{first_parameter, is, source::Source, tokens::tokens};
+use super::{first_parameter, is, source::Source};
+use crate::js::tokens::tokens;
 
 /// Methods of tables.
 const METHODS: [&str; 8] = [

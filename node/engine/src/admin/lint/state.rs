@@ -2,11 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use super::{
-    is,
-    source::Source,
-    tokens::{Token, is_word, tokens},
-};
+use super::{is, source::Source};
+use crate::js::tokens::{Token, is_word, tokens};
 
 const DECLARATIONS: [&str; 3] = ["let", "var", "const"];
 const MUTATORS: [&str; 9] = [

@@ -11,11 +11,14 @@ use flower_api::{
 use serde_json::{Map, Value, json};
 
 use crate::{
-    admin::import::Roots,
-    data::{codec, view::MemoryView},
+    data::{
+        cell::{Cell, CellId, Generation},
+        codec,
+        view::MemoryView,
+    },
     deploy::Deployment,
-    derived::{Cell, CellId, Generation},
     js::{BundleError, Deadline, Isolate, Limits, Stamp},
+    txn::derived::Roots,
 };
 
 /// Identifies the errors for operations that are forbidden in derived functions.

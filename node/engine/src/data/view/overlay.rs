@@ -26,7 +26,7 @@ impl View for Overlay {
         self.base.is_named_partition()
     }
 
-    fn partition(&self) -> &crate::partition::Partition {
+    fn partition(&self) -> &crate::data::partition::Partition {
         self.base.partition()
     }
 

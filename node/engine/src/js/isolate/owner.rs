@@ -4,7 +4,11 @@ use bytes::Bytes;
 use flower_api::access::Caller;
 
 use super::Isolate;
-use crate::{CallError, Space, View, key::meta, partition::Partition, problem};
+use crate::{
+    CallError, Space, View,
+    data::{key::meta, partition::Partition},
+    problem,
+};
 
 /// The calls that may see each other's module state.
 #[derive(PartialEq)]

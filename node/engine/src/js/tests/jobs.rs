@@ -188,7 +188,7 @@ fn cron_collapses_missed_runs_and_survives_failures() {
     let mut w = app(&cron("* * * * *", "tx.log.insert({ n: run.scheduledAt })"));
     w.now_ms = 1;
     w.fire_next("c");
-    assert!(crate::import::is_empty(&w.view).unwrap());
+    assert!(crate::admin::import::is_empty(&w.view).unwrap());
     w.now_ms = 590_000;
     assert_eq!([(); 2].map(|()| w.fire_next("c")), [0, 10_000]);
     assert_eq!(w.query("log", json!({})), json!([60_000, 600_000]));

@@ -7,7 +7,10 @@ use proptest::prelude::*;
 use serde_json::json;
 
 use super::{World, world, world_with};
-use crate::{Isolate, Limits, PatchBuilder, Space, key::meta, partition::Partition};
+use crate::{
+    Isolate, Limits, PatchBuilder, Space,
+    data::{key::meta, partition::Partition},
+};
 
 /// `step` returns all state, then changes one part of it. The parts cover the ways to hold state,
 /// and the ways to free, grow or move a block that the loaded bundle had.

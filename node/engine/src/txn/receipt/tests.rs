@@ -39,7 +39,7 @@ fn write(view: &mut MemoryView, key: &IdempotencyKey, args: &str, now: u64, ende
     assert_eq!(find(view, &scope(), key).unwrap().unwrap(), receipt);
 }
 
-fn judged(view: &MemoryView, key: &IdempotencyKey, args: &str, now: u64) -> String {
+fn kept_checked(view: &MemoryView, key: &IdempotencyKey, args: &str, now: u64) -> String {
     let print = Fingerprint::of("add", args).unwrap();
     match judge(view, &scope(), key, print, now, RETENTION).unwrap() {
         Judged::New => "new".into(),
@@ -82,11 +82,11 @@ fn a_fingerprint_ignores_order_and_space_but_no_value() {
 fn the_same_call_is_replayed_and_another_one_refused() {
     let mut view = MemoryView::default();
     let k = key("k1");
-    assert_eq!(judged(&view, &k, "{}", 10), "new");
+    assert_eq!(kept_checked(&view, &k, "{}", 10), "new");
     write(&mut view, &k, "{}", 10, keep("7"));
-    assert_eq!(judged(&view, &k, "{}", 11), "replay");
-    assert_eq!(judged(&view, &k, r#"{"x":1}"#, 11), "422 key-reused");
-    assert_eq!(judged(&view, &key("k2"), "{}", 11), "new");
+    assert_eq!(kept_checked(&view, &k, "{}", 11), "replay");
+    assert_eq!(kept_checked(&view, &k, r#"{"x":1}"#, 11), "422 key-reused");
+    assert_eq!(kept_checked(&view, &key("k2"), "{}", 11), "new");
     let other = Scope {
         subject: "other".into(),
         ..scope()
@@ -109,11 +109,11 @@ fn faults_and_large_results_are_distinguished() {
 fn old_uuids_are_refused_by_retention_and_by_the_watermark() {
     let mut view = MemoryView::default();
     let old = timed(5_000, 1);
-    assert_eq!(judged(&view, &old, "{}", 6_000), "new");
-    assert_eq!(judged(&view, &old, "{}", 6_001), "410 key-expired");
+    assert_eq!(kept_checked(&view, &old, "{}", 6_000), "new");
+    assert_eq!(kept_checked(&view, &old, "{}", 6_001), "410 key-expired");
     // A stored receipt is replayed regardless of its age.
     write(&mut view, &old, "{}", 5_900, keep("1"));
-    assert_eq!(judged(&view, &old, "{}", 6_899), "replay");
+    assert_eq!(kept_checked(&view, &old, "{}", 6_899), "replay");
     // Once trimmed, the key is rejected even if the retention has since been raised.
     let before = trim(&view, 6_899, 100).unwrap();
     assert_eq!((before.trimmed, before.next_due_ms), (0, Some(6_900)));
@@ -125,7 +125,7 @@ fn old_uuids_are_refused_by_retention_and_by_the_watermark() {
     let raised = judge(&view, &scope(), &old, print, 7_000, 1_000_000).unwrap();
     assert!(matches!(raised, Judged::Refuse(p) if p.code == "key-expired"));
     // A leader whose clock is far behind rejects it too.
-    assert_eq!(judged(&view, &old, "{}", 10), "410 key-expired");
+    assert_eq!(kept_checked(&view, &old, "{}", 10), "410 key-expired");
     let younger = judge(&view, &scope(), &timed(5_901, 2), print, 7_000, 1_000_000).unwrap();
     assert_eq!(younger, Judged::New);
 }
@@ -163,12 +163,12 @@ fn a_quoted_uuid_expires_and_is_stored_with_its_quotes() {
     let bare = timed(now, 0);
     let quoted = key(&format!("\"{bare}\""));
     assert_eq!(
-        judged(&view, &quoted, "{}", now + 2 * RETENTION),
+        kept_checked(&view, &quoted, "{}", now + 2 * RETENTION),
         "410 key-expired"
     );
     write(&mut view, &quoted, "{}", now, keep("1"));
-    assert_eq!(judged(&view, &quoted, "{}", now), "replay");
-    assert_eq!(judged(&view, &bare, "{}", now), "new");
+    assert_eq!(kept_checked(&view, &quoted, "{}", now), "replay");
+    assert_eq!(kept_checked(&view, &bare, "{}", now), "new");
 }
 
 #[test]

@@ -9,11 +9,15 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{super::*, ORDERS};
+use super::ORDERS;
 use crate::{
-    data::{key::Space, view::View},
+    data::{
+        cell::{CellId, Generation},
+        key::Space,
+        view::View,
+    },
     deploy::{self, PageEnd, PageError, PageTask},
-    derived::{CellId, Generation},
+    js::tests::*,
 };
 
 /// The application with a different shipping price, a new index, and a derived value that reads it.

@@ -3,9 +3,9 @@
 use flower_api::limits;
 
 use super::*;
-use crate::{
-    data::view::{PatchBuilder, View},
-    derived::{Cell, CellId, Generation, cell_target},
+use crate::data::{
+    cell::{Cell, CellId, Generation, target::cell as cell_target},
+    view::{PatchBuilder, View},
 };
 
 /// A spreadsheet whose cells refer to each other by name.

@@ -1,7 +1,7 @@
 //! Loops that stay open while their transaction writes see the rows as of their start.
 
 use super::*;
-use crate::{data::view::PatchBuilder, txn::moments::Moments};
+use crate::{data::view::PatchBuilder, txn::versions::Versions};
 
 /// An action between two chunks.
 #[derive(Debug, Clone)]
@@ -91,26 +91,26 @@ proptest! {
             while open.next(&mut twins.tx, 2) {}
             twins.tx.close(open.cursor).unwrap();
         }
-        prop_assert_eq!(twins.tx.moments.bytes(), 0);
+        prop_assert_eq!(twins.tx.versions.bytes(), 0);
     }
 }
 
 /// Only the versions that an open loop can read are kept.
 #[test]
 fn a_row_written_again_and_again_is_kept_once() {
-    let (mut moments, mut patch) = (Moments::default(), PatchBuilder::new());
-    let outer = moments.open();
+    let (mut versions, mut patch) = (Versions::default(), PatchBuilder::new());
+    let outer = versions.open();
     for n in 0..100u8 {
-        let inner = moments.open();
-        moments.keep(Space::Index, b"key", &patch);
+        let inner = versions.open();
+        versions.keep(Space::Index, b"key", &patch);
         patch.put(Space::Index, &b"key"[..], vec![n; 1_000]);
-        assert_eq!(moments.get(outer, Space::Index, b"key", &patch), None);
-        moments.close(inner);
+        assert_eq!(versions.get(outer, Space::Index, b"key", &patch), None);
+        versions.close(inner);
     }
-    assert!(moments.bytes() < 2_000, "{}", moments.bytes());
-    moments.trim();
-    assert_eq!(moments.bytes(), 3, "that there was nothing");
-    assert_eq!(moments.get(outer, Space::Index, b"key", &patch), None);
-    moments.close(outer);
-    assert_eq!(moments.bytes(), 0);
+    assert!(versions.bytes() < 2_000, "{}", versions.bytes());
+    versions.trim();
+    assert_eq!(versions.bytes(), 3, "that there was nothing");
+    assert_eq!(versions.get(outer, Space::Index, b"key", &patch), None);
+    versions.close(outer);
+    assert_eq!(versions.bytes(), 0);
 }

@@ -2,7 +2,7 @@
 //! read set.
 
 use super::*;
-use crate::txn::reads::ReadSet;
+use crate::data::reads::ReadSet;
 
 #[derive(Debug, Clone)]
 enum Read {

@@ -6,9 +6,12 @@ use super::{
     pages::{SUM, kits, tight_pages},
     *,
 };
-use crate::admin::{
-    export::{Exporter, Source},
-    import::{self, Mark, Roots},
+use crate::{
+    admin::{
+        export::{Exporter, Source},
+        import::{self, Mark},
+    },
+    txn::derived::Roots,
 };
 
 /// The application with spending computed from payments, a new and empty table.

@@ -6,9 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flower_api::{limits, manifest::Derived, plain};
 
-use super::cell::{CellId, Generation, Outcome};
 use crate::{
-    data::{codec, key::Space, record},
+    data::{
+        cell::{CellId, Generation, Outcome},
+        codec,
+        key::Space,
+        record,
+    },
     txn::transaction::{Result, Transaction},
 };
 
@@ -16,7 +20,7 @@ use crate::{
 ///
 /// # Errors
 /// A message for the application's author if the key is too large or the value is not sortable.
-pub(super) fn entry_key(
+pub(crate) fn entry_key(
     of: Generation,
     id: &CellId,
     index: &str,
@@ -59,7 +63,7 @@ pub(crate) fn row_of_entry(declared: &Derived, suffix: &[u8]) -> Option<String> 
 
 impl Transaction {
     /// Turns an outcome into an error if its value cannot be indexed.
-    pub(super) fn indexable(&self, id: &CellId, declared: &Derived, outcome: Outcome) -> Outcome {
+    pub(crate) fn indexable(&self, id: &CellId, declared: &Derived, outcome: Outcome) -> Outcome {
         let of = self.deployment.generation;
         match &declared.index {
             Some(index) if !outcome.failed => match entry_key(of, id, index, &outcome) {
@@ -71,7 +75,7 @@ impl Transaction {
     }
 
     /// Updates a cell's entry for a new outcome. `None` means that the cell does not exist.
-    pub(super) fn index_value(
+    pub(crate) fn index_value(
         &mut self,
         id: &CellId,
         old: Option<&Outcome>,

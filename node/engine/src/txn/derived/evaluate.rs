@@ -13,14 +13,10 @@ use flower_api::{
     plain,
 };
 
-use super::{
-    cell::{Cell, CellId, Failed, Outcome},
-    frame::Frame,
-    graph::Waiting,
-    target,
-};
+use super::{frame::Frame, graph::Waiting};
 use crate::{
     data::{
+        cell::{Cell, CellId, Failed, Outcome, target},
         record,
         types::{self, Errors},
     },

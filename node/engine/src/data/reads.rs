@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-use crate::data::{
+use super::{
     key::Space,
     range::{KeyRange, ROW_TAIL},
     view::Patch,

@@ -1,4 +1,4 @@
-//! Versions of a transaction's write set, called moments.
+//! Versions of a transaction's write set.
 //!
 //! A loop over a range sees the rows as of its start, regardless of later writes. Otherwise a loop
 //! that moves rows ahead would visit them again (the Halloween problem).
@@ -19,37 +19,37 @@ use crate::data::{
 };
 
 /// A version of the write set, numbered within its transaction.
-pub(crate) type Moment = u64;
+pub(crate) type Version = u64;
 
 /// The current version, which includes all writes.
-pub(crate) const NOW: Moment = Moment::MAX;
+pub(crate) const NOW: Version = Version::MAX;
 
 /// A key's state in the write set: unwritten, deleted, or set to a value.
 type Written<T> = Option<Option<T>>;
 
 /// A key's earlier states in ascending order, each with the last version that sees it.
-type Past = Vec<(Moment, Written<Bytes>)>;
+type Past = Vec<(Version, Written<Bytes>)>;
 
 /// The overwritten states that open loops can still read.
 #[derive(Debug, Default)]
-pub(crate) struct Moments {
-    last: Moment,
-    open: BTreeSet<Moment>,
+pub(crate) struct Versions {
+    last: Version,
+    open: BTreeSet<Version>,
     past: BTreeMap<(Space, Bytes), Past>,
     bytes: u64,
 }
 
-impl Moments {
+impl Versions {
     /// Opens a version, which stays readable until it is closed.
-    pub fn open(&mut self) -> Moment {
+    pub fn open(&mut self) -> Version {
         self.last += 1;
         self.open.insert(self.last);
         self.last
     }
 
     /// Closes a version. Closing `NOW` or an already closed version is harmless.
-    pub fn close(&mut self, moment: Moment) {
-        self.open.remove(&moment);
+    pub fn close(&mut self, version: Version) {
+        self.open.remove(&version);
         if self.open.is_empty() {
             self.past.clear();
             self.bytes = 0;
@@ -98,7 +98,7 @@ impl Moments {
     /// A key's state in the write set at a version.
     pub fn get<'a>(
         &'a self,
-        moment: Moment,
+        version: Version,
         space: Space,
         key: &[u8],
         patch: &'a PatchBuilder,
@@ -107,7 +107,7 @@ impl Moments {
             true => None,
             false => self.past.get(&(space, Bytes::copy_from_slice(key))),
         };
-        match past.and_then(|states| at(states, moment)) {
+        match past.and_then(|states| at(states, version)) {
             Some(written) => written,
             None => patch.get(space, key),
         }
@@ -116,7 +116,7 @@ impl Moments {
     /// The writes between the bounds at a version, in scan order. The bounds must not be inverted.
     pub fn range<'a>(
         &'a self,
-        moment: Moment,
+        version: Version,
         patch: &'a PatchBuilder,
         space: Space,
         (from, to): (Bound<&[u8]>, Bound<&[u8]>),
@@ -125,7 +125,7 @@ impl Moments {
         let past = (!self.past.is_empty()).then(|| self.past.range(view::bounds(space, from, to)));
         let past = ordered(past.into_iter().flatten(), direction);
         let mut past = past
-            .map(move |((_, key), states)| (&key[..], at(states, moment)))
+            .map(move |((_, key), states)| (&key[..], at(states, version)))
             .peekable();
         let now = ordered(patch.range(space, from, to), direction);
         let mut now = now
@@ -163,7 +163,7 @@ fn size(key: &[u8], known: &Past) -> u64 {
 }
 
 /// Removes the states that no open version reads.
-fn prune(known: &mut Past, open: &BTreeSet<Moment>) {
+fn prune(known: &mut Past, open: &BTreeSet<Version>) {
     let mut from = 0;
     known.retain(|(until, _)| {
         let needed = open.range(from + 1..=*until).next().is_some();
@@ -173,8 +173,8 @@ fn prune(known: &mut Past, open: &BTreeSet<Moment>) {
 }
 
 /// A key's state at a version, if it has been overwritten since.
-fn at(states: &[(Moment, Written<Bytes>)], moment: Moment) -> Option<Written<&Bytes>> {
-    let after = states.partition_point(|(until, _)| *until < moment);
+fn at(states: &[(Version, Written<Bytes>)], version: Version) -> Option<Written<&Bytes>> {
+    let after = states.partition_point(|(until, _)| *until < version);
     let (_, written) = states.get(after)?;
     Some(written.as_ref().map(Option::as_ref))
 }

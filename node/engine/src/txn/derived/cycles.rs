@@ -6,8 +6,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{cell::CellId, target};
-use crate::txn::transaction::{Result, Transaction};
+use crate::{
+    data::cell::{CellId, target},
+    txn::transaction::{Result, Transaction},
+};
 
 impl Transaction {
     /// Resolves one deferred cell by scheduling or removing it. Call only when nothing else is

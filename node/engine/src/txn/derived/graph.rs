@@ -6,13 +6,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use flower_api::manifest::{Derived, Materialize};
 
-use super::{
-    cell::{Cell, CellId, Outcome, same_body},
-    frame::Frame,
-    target::{self, IndexName},
-};
+use super::frame::Frame;
 use crate::{
-    data::{key::Space, range::KeyRange, view::Direction},
+    data::{
+        cell::{
+            Cell, CellId, Outcome, same_body,
+            target::{self, IndexName},
+        },
+        key::Space,
+        range::KeyRange,
+        view::Direction,
+    },
     deploy::is_planted,
     error::{CallError, ViewError},
     problem,
@@ -108,7 +112,7 @@ impl Graph {
     pub fn read_window(
         &mut self,
         index: &IndexName,
-        window: crate::txn::reads::Window,
+        window: crate::data::reads::Window,
         present: bool,
     ) {
         if let Some(frame) = self.frames.last_mut() {

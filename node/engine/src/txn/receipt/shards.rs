@@ -9,8 +9,8 @@
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::keys::{Key, join};
-use crate::txn::receipt::key_time_ms;
+use super::key_time_ms;
+use crate::data::key::{Key, join};
 
 /// Part of the stored format, like the hash function.
 const SHARDS: u8 = 32;
@@ -30,7 +30,7 @@ pub(crate) fn prefix(name: &str, idempotency_key: &[u8]) -> [u8; PREFIX_BYTES] {
 }
 
 /// The stored key of the receipt `SUBJECT\0KEY`.
-pub(super) fn key(name: &str, receipt: &[u8]) -> Key {
+pub(crate) fn key(name: &str, receipt: &[u8]) -> Key {
     let idempotency_key = receipt.rsplit(|byte| *byte == 0).next().unwrap_or_default();
     join([
         &prefix(name, idempotency_key),
@@ -41,7 +41,7 @@ pub(super) fn key(name: &str, receipt: &[u8]) -> Key {
 }
 
 /// A stored key without its prefix. The keys of `_` have none.
-pub(super) fn unprefixed(key: &[u8]) -> &[u8] {
+pub(crate) fn unprefixed(key: &[u8]) -> &[u8] {
     match key.first() {
         Some(FIRST..) => key.get(PREFIX_BYTES..).unwrap_or_default(),
         _ => key,
@@ -49,7 +49,7 @@ pub(super) fn unprefixed(key: &[u8]) -> &[u8] {
 }
 
 /// The exclusive bounds of the shard that holds a partition's receipts.
-pub(super) fn bounds(name: &str) -> [Key; 2] {
+pub(crate) fn bounds(name: &str) -> [Key; 2] {
     let shard = shard(name);
     [shard, shard + 1].map(|byte| join([&[byte]]))
 }

@@ -13,14 +13,14 @@
 
 use std::{collections::BTreeSet, ops::Bound};
 
-use super::cell::CellId;
+use super::CellId;
 use crate::data::{codec, range::KeyRange};
 
 /// Tags a window without an upper bound. The tag follows the shared values in a reader record's
 /// key; [`super::target`] uses 0 and 1 in the same position.
-pub(super) const OPEN: u8 = 2;
+pub(crate) const OPEN: u8 = 2;
 /// Tags a window with two bounds.
-pub(super) const FORK: u8 = 3;
+pub(crate) const FORK: u8 = 3;
 /// Tags a fork's records that are sorted by lower bound.
 const LOW: u8 = 0;
 /// Tags a fork's records that are sorted by upper bound.
@@ -32,7 +32,7 @@ const PACK: usize = 7;
 
 /// The reader record keys for the window `from..to`. `begin` is the common prefix of the index's
 /// spanning windows.
-pub(super) fn keys(begin: &[u8], from: &[u8], to: Option<&[u8]>, reader: &CellId) -> Vec<Vec<u8>> {
+pub(crate) fn keys(begin: &[u8], from: &[u8], to: Option<&[u8]>, reader: &CellId) -> Vec<Vec<u8>> {
     let Some(to) = to else {
         let mut key = [begin, &[OPEN]].concat();
         codec::push_bytes(&mut key, from);
@@ -52,7 +52,7 @@ pub(super) fn keys(begin: &[u8], from: &[u8], to: Option<&[u8]>, reader: &CellId
 }
 
 /// Parses the reader from one of [`keys`] without its `begin` prefix.
-pub(super) fn reader(tail: &[u8]) -> Option<CellId> {
+pub(crate) fn reader(tail: &[u8]) -> Option<CellId> {
     let rest = match tail.split_first()? {
         (&OPEN, rest) => codec::pop_bytes(rest)?.1,
         (&FORK, rest) => {
@@ -66,7 +66,7 @@ pub(super) fn reader(tail: &[u8]) -> Option<CellId> {
 }
 
 /// The range of records for the windows without an upper bound that contain `key`.
-pub(super) fn open(begin: &[u8], key: &[u8]) -> KeyRange {
+pub(crate) fn open(begin: &[u8], key: &[u8]) -> KeyRange {
     let first = [begin, &[OPEN]].concat();
     let mut last = first.clone();
     codec::push_bytes(&mut last, key);
@@ -79,7 +79,7 @@ pub(super) fn open(begin: &[u8], key: &[u8]) -> KeyRange {
 /// Finds the forks on the paths to a set of keys by repeatedly seeking the last record in a
 /// shrinking range. It visits each fork once, however many paths cross it, and skips subtrees that
 /// are on no path.
-pub(super) struct Search<'a> {
+pub(crate) struct Search<'a> {
     begin: &'a [u8],
     /// Sorted.
     keys: Vec<&'a [u8]>,
@@ -242,9 +242,9 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::{
-        data::key::Space,
-        txn::reads::{Window, window_of},
+    use crate::data::{
+        key::Space,
+        reads::{Window, window_of},
     };
 
     const BEGIN: &[u8] = b"begin";

@@ -14,13 +14,10 @@ use flower_api::{
     plain,
 };
 
-use super::{
-    cell::{Cell, CellId},
-    cut::NestedProgress,
-    evaluate::Step,
-};
+use super::{evaluate::Step, suspension::NestedProgress};
 use crate::{
     data::{
+        cell::{Cell, CellId},
         key::Space,
         record::{self, Row},
     },
@@ -55,6 +52,10 @@ pub(super) const KEPT: u8 = b'k';
 const ROOT: u8 = b'n';
 pub(super) const ROW: u8 = b'r';
 
+/// Cells to be made roots and evaluated.
+#[derive(Debug, Clone, Default)]
+pub struct Roots(pub(crate) Vec<CellId>);
+
 /// The state of the batch being evaluated.
 #[derive(Debug)]
 pub(crate) struct Building {
@@ -77,7 +78,7 @@ pub(crate) struct Building {
     /// The progress of the evaluations nested in the current cell.
     pub(super) within: NestedProgress,
     /// Whether the cells kept from suspended evaluations have been checked for readers.
-    pub(super) judged: bool,
+    pub(super) kept_checked: bool,
 }
 
 impl Building {
@@ -105,7 +106,7 @@ impl Building {
             roots_left: false,
             failing: BTreeSet::new(),
             within: NestedProgress::default(),
-            judged: false,
+            kept_checked: false,
         }
     }
 

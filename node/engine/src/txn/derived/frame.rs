@@ -6,11 +6,14 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::{
-    cell::CellId,
-    target::{self, IndexName},
+use crate::data::{
+    cell::{
+        CellId,
+        target::{self, IndexName},
+    },
+    reads::Window,
+    record,
 };
-use crate::{data::record, txn::reads::Window};
 
 #[derive(Debug)]
 enum Dep {

@@ -8,14 +8,8 @@ use std::{collections::BTreeSet, ops::Bound};
 
 use serde_json::Value;
 
-use super::{
-    cell::{CellId, Generation},
-    spans,
-};
-use crate::{
-    data::{codec, record},
-    txn::reads::Window,
-};
+use super::{CellId, Generation, spans};
+use crate::data::{codec, reads::Window, record};
 
 const ROW: u8 = b'r';
 const CELL: u8 = b'c';
@@ -273,12 +267,10 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::{
-        data::{
-            key::Space,
-            range::{self, IdTail},
-        },
-        txn::reads::window_of,
+    use crate::data::{
+        key::Space,
+        range::{self, IdTail},
+        reads::window_of,
     };
 
     fn name() -> IndexName {

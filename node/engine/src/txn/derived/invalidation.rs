@@ -5,9 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{cell::CellId, spans, target};
 use crate::{
-    data::{key::Space, range::KeyRange, view::Direction},
+    data::{
+        cell::{CellId, spans, target},
+        key::Space,
+        range::KeyRange,
+        view::Direction,
+    },
     deploy::is_planted,
     txn::{
         indexes::IndexChange,

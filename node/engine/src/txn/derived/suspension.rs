@@ -6,9 +6,9 @@
 
 use bytes::Bytes;
 
-use super::{build::KEPT, cell::CellId};
+use super::backfill::KEPT;
 use crate::{
-    data::key::Space,
+    data::{cell::CellId, key::Space},
     limits::Cost,
     txn::transaction::{Result, Transaction},
 };
@@ -81,7 +81,7 @@ impl Transaction {
     /// batch.
     pub(super) fn collect_kept(&mut self) -> Result<bool> {
         match &mut self.building {
-            Some(building) if !building.judged => building.judged = true,
+            Some(building) if !building.kept_checked => building.kept_checked = true,
             _ => return Ok(true),
         }
         let kept = self.take_logged(KEPT, KEPT_AT_ONCE)?;

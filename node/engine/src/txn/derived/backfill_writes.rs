@@ -6,12 +6,10 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
-use super::{
-    build::{ALWAYS, ROW},
-    cell::CellId,
-};
+use super::backfill::{ALWAYS, ROW};
 use crate::{
     data::{
+        cell::CellId,
         key::{Space, meta},
         record::{self, Row},
         view::PatchBuilder,
@@ -66,13 +64,13 @@ fn ended(build: &Build, why: String) -> Bytes {
 impl Transaction {
     /// The current backfill, unless it has failed.
     fn pending(&mut self) -> Result<Option<Arc<Build>>> {
-        if let Some(known) = &self.aside.build {
+        if let Some(known) = &self.backfill_writes.build {
             return Ok(known.clone());
         }
         self.reads.record(Space::Meta, meta::BUILD);
         let found = deploy::pending(&*self.view)?.filter(|build| build.failed.is_none());
         let found = found.map(Arc::new);
-        self.aside.build = Some(found.clone());
+        self.backfill_writes.build = Some(found.clone());
         Ok(found)
     }
 
@@ -93,7 +91,7 @@ impl Transaction {
         };
         let fitting = build.fitting.iter().find(|fitting| fitting.table == table);
         let mut misfit = fitting.zip(new).and_then(|(all, new)| all.misfit(id, new));
-        let (patch, reads) = (&mut self.aside.patch, Some(&mut self.reads));
+        let (patch, reads) = (&mut self.backfill_writes.patch, Some(&mut self.reads));
         let mut filler = Filler::new(&*self.view, patch, reads, self.stamp.revision);
         for index in build.indexes.iter().filter(|index| index.table == table) {
             match filler.row(index.stored(), id, old, new) {
@@ -102,17 +100,17 @@ impl Transaction {
                 Err(FillError::Storage(error)) => return Err(error.into()),
             }
         }
-        self.aside.bytes += filler.bytes as u64;
+        self.backfill_writes.bytes += filler.bytes as u64;
         let key = [table.as_bytes(), b"\0", id.as_bytes()].concat();
         match misfit {
-            Some(why) => self.aside.misfits.insert(key.clone(), why),
-            None => self.aside.misfits.remove(&key),
+            Some(why) => self.backfill_writes.misfits.insert(key.clone(), why),
+            None => self.backfill_writes.misfits.remove(&key),
         };
         if build.logging && !record::same(old, new) {
             let before = old.map(|row| serde_json::to_vec(row).unwrap_or_default());
             self.note(&build, ROW, &key, before.unwrap_or_default().into())?;
         }
-        if self.aside.bytes > self.limits.patch_bytes {
+        if self.backfill_writes.bytes > self.limits.patch_bytes {
             let (setting, most) = (setting::BYTES_WRITTEN, self.limits.patch_bytes);
             let why = format!(
                 "a mutation during the backfill needed more than {most} bytes of additional writes \
@@ -137,20 +135,26 @@ impl Transaction {
     /// Adds an entry to the backfill's change log, unless it is already there.
     fn note(&mut self, build: &Build, kind: u8, what: &[u8], value: Bytes) -> Result<()> {
         let key = [&build.generation.log()[..], &[kind], what].concat();
-        let known = self.aside.patch.get(Space::Readers, &key).is_some() || {
-            self.reads.record(Space::Readers, &key);
-            self.view.get(Space::Readers, &key)?.is_some()
-        };
+        let known = self
+            .backfill_writes
+            .patch
+            .get(Space::Readers, &key)
+            .is_some()
+            || {
+                self.reads.record(Space::Readers, &key);
+                self.view.get(Space::Readers, &key)?.is_some()
+            };
         if !known {
-            self.aside.put(Space::Readers, key, Some(value));
+            self.backfill_writes.put(Space::Readers, key, Some(value));
         }
         Ok(())
     }
 
     fn fail_build(&mut self, build: &Build, why: String) -> Result<()> {
         let key = meta::BUILD.to_vec();
-        self.aside.put(Space::Meta, key, Some(ended(build, why)));
-        self.aside.build = Some(None);
+        self.backfill_writes
+            .put(Space::Meta, key, Some(ended(build, why)));
+        self.backfill_writes.build = Some(None);
         Ok(())
     }
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use flower_api::limits;
 
-use super::{cell::CellId, target};
 use crate::{
+    data::cell::{CellId, target},
     deploy::is_planted,
     problem,
     txn::transaction::{Result, Transaction},

@@ -20,10 +20,11 @@ mod promises;
 mod row;
 pub mod source_map;
 mod stack;
+pub(crate) mod tokens;
 
 use flower_api::manifest::Manifest;
 
-use crate::{data::view::PatchBuilder, txn::reads::ReadSet};
+use crate::data::{reads::ReadSet, view::PatchBuilder};
 pub use crate::{
     error::CallError,
     limits::{Cost, Deadline, Limits, Stamp},
@@ -66,19 +67,17 @@ impl BundleError {
 /// Whether a module imports anything but the SDK, and so needs a bundler.
 pub fn has_imports(source: &str) -> bool {
     let mut before = [""; 3];
-    crate::admin::lint::tokens::tokens(source)
-        .iter()
-        .any(|token| {
-            let imports = matches!(
-                before,
-                [_, _, "import"] | [_, "}" | "*", "from"] | ["import" | "as", _, "from"]
-            );
-            before = [before[1], before[2], token.text];
-            let quotes = ['"', '\''];
-            imports
-                && token.text.starts_with(quotes)
-                && token.text.trim_matches(quotes) != engine::SDK_NAME
-        })
+    tokens::tokens(source).iter().any(|token| {
+        let imports = matches!(
+            before,
+            [_, _, "import"] | [_, "}" | "*", "from"] | ["import" | "as", _, "from"]
+        );
+        before = [before[1], before[2], token.text];
+        let quotes = ['"', '\''];
+        imports
+            && token.text.starts_with(quotes)
+            && token.text.trim_matches(quotes) != engine::SDK_NAME
+    })
 }
 
 /// Runs the bundle under limits in a throwaway isolate and extracts its manifest.

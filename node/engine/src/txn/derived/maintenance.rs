@@ -4,8 +4,9 @@
 
 use flower_api::wire::code;
 
-use super::{cell::CellId, evaluate::Step};
+use super::evaluate::Step;
 use crate::{
+    data::cell::CellId,
     error::CallError,
     txn::transaction::{DbError, Result, Transaction},
 };

@@ -3,6 +3,9 @@
 //! A cell's root flag, height, dependencies and outcome are read and written together, so they
 //! share one record.
 
+pub(crate) mod spans;
+pub(crate) mod target;
+
 use std::fmt;
 
 use bytes::Bytes;
@@ -10,7 +13,7 @@ use flower_api::{PartitionId, Revision, limits, manifest::Derived, plain};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use crate::data::{
+use super::{
     codec,
     key::Space,
     record,

@@ -1,0 +1,39 @@
+//! The stored names of jobs: hidden tables, counters and cron records.
+
+use flower_api::{Revision, jobs::Kind};
+
+use super::key::meta;
+
+/// The number of records that a table's job count is split into.
+pub(crate) const COUNT_SHARDS: u64 = 16;
+
+pub(crate) fn table_name(kind: Kind, name: &str) -> String {
+    format!("__{kind}_{name}")
+}
+
+/// The kind and name of the declaration that owns a hidden table.
+pub(crate) fn owner(table: &str) -> Option<(&str, &str)> {
+    table.strip_prefix("__")?.split_once('_')
+}
+
+/// Whether a table belongs to a timer or a queue.
+pub fn is_hidden(table: &str) -> bool {
+    owner(table).is_some()
+}
+
+/// Names a table in a message: "table orders" or "queue emails".
+pub(crate) fn label(table: &str) -> String {
+    let (kind, name) = owner(table).unwrap_or(("table", table));
+    format!("{kind} {name}")
+}
+
+/// The key of the next run of a cron schedule.
+pub(crate) fn cron_key(name: &str) -> Vec<u8> {
+    [meta::CRON, name.as_bytes()].concat()
+}
+
+/// The key of the shard of a table's job count that a revision writes.
+pub(crate) fn count_key(table: &str, revision: Revision) -> Vec<u8> {
+    let shard = (revision.0 % COUNT_SHARDS) as u8;
+    [meta::JOB_COUNTS, table.as_bytes(), &[0, shard]].concat()
+}

@@ -1,0 +1,56 @@
+//! The effect of a deployment on timers, cron schedules and queues.
+
+use flower_api::{
+    Revision,
+    jobs::{Declaration, Kind},
+    manifest::Manifest,
+};
+
+use crate::{
+    PatchBuilder, Space,
+    data::jobs::{COUNT_SHARDS, count_key, cron_key, table_name},
+};
+
+/// Describes the changes that a comparison of tables does not show.
+pub(super) fn changes(old: &Manifest, new: &Manifest) -> Vec<String> {
+    let mut out = Vec::new();
+    for (name, after) in &new.jobs {
+        match old
+            .jobs
+            .get(name)
+            .filter(|before| before.kind == after.kind)
+        {
+            None if after.kind == Kind::Cron => out.push(format!("adds cron {name}")),
+            Some(before) if before != after => {
+                out.push(format!("changes the options of {} {name}", after.kind));
+            }
+            _ => {}
+        }
+    }
+    for (name, before) in &old.jobs {
+        if before.kind == Kind::Cron && new.jobs.get(name).is_none_or(|d| d.kind != Kind::Cron) {
+            out.push(format!("removes cron {name}"));
+        }
+    }
+    out
+}
+
+/// Deletes the counters of removed declarations and the next run of changed schedules.
+pub(super) fn retire(patch: &mut PatchBuilder, old: &Manifest, new: &Manifest) {
+    for (name, before) in &old.jobs {
+        let same = |after: &Declaration| {
+            (after.kind, &after.schedule, &after.time_zone)
+                == (before.kind, &before.schedule, &before.time_zone)
+        };
+        match before.kind {
+            _ if new.jobs.get(name).is_some_and(same) => {}
+            Kind::Cron => patch.delete(Space::Meta, cron_key(name)),
+            kind => {
+                let table = table_name(kind, name);
+                for shard in 0..COUNT_SHARDS {
+                    patch.delete(Space::Meta, count_key(&table, Revision(shard)));
+                }
+            }
+        }
+    }
+}

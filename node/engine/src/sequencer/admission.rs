@@ -1,0 +1,116 @@
+//! Admission: queues commands, and assigns each its revision, timestamp and seed.
+
+use std::sync::Arc;
+
+use flower_api::Revision;
+
+use super::{
+    Command, Drawn, Effect, JobId, Now, Refusal, Sequencer, Ticket,
+    batch::{Batch, mix, overloaded, timed_out},
+    preparing::is_mutation,
+};
+use crate::txn::receipt::key_reused;
+
+impl Sequencer {
+    pub(super) fn arrived(
+        &mut self,
+        ticket: Ticket,
+        work: Command,
+        deadline_ms: u64,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        let refuse = |refusal| Effect::Refuse { ticket, refusal };
+        if self.leading.is_none() {
+            out.push(refuse(Refusal::NotLeading));
+            return;
+        }
+        if deadline_ms <= now.mono_ms {
+            out.push(refuse(Refusal::Problem(Box::new(timed_out(false)))));
+            return;
+        }
+        let key = work.key();
+        if let (Some((key, fingerprint)), Command::Mutate(call)) = (&key, &work)
+            && let Some((job, theirs)) = self.keys.get(key)
+        {
+            if theirs != fingerprint {
+                let problem = Box::new(key_reused(&call.key, &call.name));
+                out.push(refuse(Refusal::Problem(problem)));
+            } else if self.waiting.joined() >= self.settings.queue {
+                out.push(refuse(Refusal::Problem(Box::new(overloaded(
+                    self.settings.queue,
+                )))));
+            } else {
+                self.waiting.join(*job, ticket, deadline_ms);
+            }
+            return;
+        }
+        // Only clients are limited, so that administration works under overload.
+        if key.is_some()
+            && let Some(queued) = self.queue.exhausted(&work, self.settings.queue)
+        {
+            out.push(refuse(Refusal::Problem(Box::new(overloaded(queued)))));
+            return;
+        }
+        let job = JobId(self.number());
+        if let Some((key, fingerprint)) = key {
+            self.key_of.insert(job, key.clone());
+            self.keys.insert(key, (job, fingerprint));
+        }
+        self.waiting.join(job, ticket, deadline_ms);
+        self.queue.push(job, Arc::new(work));
+    }
+
+    pub(super) fn admit(&mut self, now: Now, out: &mut Vec<Effect>) {
+        // Backpressure: admit nothing while a closed batch is waiting to be proposed.
+        let full = |b: &Batch| b.bytes >= self.settings.batch_bytes;
+        if self.filling.len() > 1 || self.filling.iter().any(full) {
+            return;
+        }
+        while let Some((job, work, drawn)) = self.next_command(now) {
+            let overlay = self.overlay();
+            self.preparing.begin(job, work.clone(), drawn);
+            out.push(Effect::Prepare {
+                job,
+                work,
+                drawn,
+                overlay,
+            });
+        }
+    }
+
+    /// Takes the next command that may start, and assigns its revision, timestamp and seed.
+    fn next_command(&mut self, now: Now) -> Option<(JobId, Arc<Command>, Drawn)> {
+        let leading = self.leading.as_mut()?;
+        let trim = leading.trim_at_ms <= now.mono_ms;
+        let alone = trim || self.queue.front().is_some_and(|w| !is_mutation(w));
+        if !self.preparing.has_room() || (alone && !self.preparing.is_empty()) {
+            return None;
+        }
+        let (job, work) = if trim {
+            leading.trim_at_ms = u64::MAX;
+            let work = Command::Trim {
+                cutoff_ms: now.wall_ms,
+                limit: self.settings.trim_limit,
+            };
+            self.last_number += 1;
+            (JobId(self.last_number), Arc::new(work))
+        } else {
+            self.queue.pop()?
+        };
+        let floor = work.floor();
+        let stamp_ms = match work.resets_clock() {
+            true => now.wall_ms,
+            false => now.wall_ms.max(leading.stamp_ms).max(floor.stamp_ms),
+        };
+        leading.stamp_ms = stamp_ms;
+        leading.revision = Revision(leading.revision.max(floor.revision).0 + 1);
+        let drawn = Drawn {
+            revision: leading.revision,
+            now_ms: stamp_ms,
+            wall_ms: now.wall_ms,
+            seed: mix(leading.seed, leading.revision.0),
+        };
+        Some((job, work, drawn))
+    }
+}

@@ -1,0 +1,144 @@
+//! Batching: validates evaluated commands, collects them in batches and proposes those.
+
+use super::{
+    BatchId, Command, Drawn, Effect, Now, Prepared, Reply, Sequencer,
+    batch::{Batch, Proposed, Verdict},
+    preparing::{Next, Preparing},
+};
+use crate::data::{entry::EntryKind, view::Layers};
+
+impl Sequencer {
+    /// Validates the evaluated commands in admission order.
+    pub(super) fn validate(&mut self, now: Now, out: &mut Vec<Effect>) {
+        while let Some(next) = self.preparing.next() {
+            match next {
+                Next::Valid(work, outcome) => self.add_to_batch(work, outcome, now, out),
+                Next::Conflict(job, work, drawn) => {
+                    let overlay = self.overlay();
+                    out.push(Effect::Prepare {
+                        job,
+                        work,
+                        drawn,
+                        overlay,
+                    });
+                }
+            }
+        }
+    }
+
+    /// The time until which the open batch waits for more mutations, if it does.
+    pub(super) fn lingers_until(&self, now: Now) -> Option<u64> {
+        let open = self.filling.front()?;
+        let busy = !self.proposed.is_empty() || !self.preparing.is_empty() || self.queue.len() > 0;
+        let until = open.opened_ms + self.linger_ms;
+        (open.kind == EntryKind::Mutations && busy && now.mono_ms < until).then_some(until)
+    }
+
+    pub(super) fn propose(&mut self, now: Now, out: &mut Vec<Effect>) {
+        let Some(term) = self.term() else { return };
+        while let Some(first) = self.filling.front() {
+            let flushing = self.proposed.iter().any(|p| !p.flushed);
+            let closed = self.filling.len() > 1 || first.bytes >= self.settings.batch_bytes;
+            let has_capacity = self.proposed.len() < self.settings.unacknowledged;
+            if !has_capacity || (!closed && (flushing || self.lingers_until(now).is_some())) {
+                return;
+            }
+            let id = BatchId(self.number());
+            let Some(batch) = self.filling.pop_front() else {
+                return;
+            };
+            out.push(Effect::Propose {
+                term,
+                batch: id,
+                entry: batch.entry(),
+            });
+            self.proposed.push_back(Proposed {
+                id,
+                term,
+                flushed: false,
+                batch,
+            });
+        }
+    }
+
+    fn add_to_batch(
+        &mut self,
+        prepared: Box<Preparing>,
+        outcome: Prepared,
+        now: Now,
+        out: &mut Vec<Effect>,
+    ) {
+        let Preparing {
+            job, work, drawn, ..
+        } = *prepared;
+        if let Command::Trim { .. } = &*work {
+            self.plan_trim(&outcome, drawn, now);
+        }
+        // Results that are too large for a receipt use memory until the batch is applied, so they
+        // count towards its size.
+        let result_bytes = outcome.unkept_bytes();
+        let term = self.term().unwrap_or(0);
+        let (patch, verdict) = match outcome {
+            Prepared::Commit { patch, reply } => (Some(patch), Verdict::Reply(reply)),
+            // A stored receipt is valid regardless of who the leader is.
+            Prepared::Answer(reply @ Reply::Mutated { .. }) => (None, Verdict::Reply(reply)),
+            Prepared::Answer(reply) => (None, Verdict::Unconfirmed(term, Ok(reply))),
+            Prepared::Refuse(problem) => (None, Verdict::Unconfirmed(term, Err(problem))),
+        };
+        let Some(patch) = patch.filter(|p| !p.is_empty()) else {
+            // It read unapplied patches, so its response waits for the last of them.
+            match (self.filling.back_mut(), self.proposed.back_mut()) {
+                (Some(open), _) => open.verdicts.push((job, verdict.in_open_batch())),
+                (None, Some(last)) => last.batch.verdicts.push((job, verdict)),
+                (None, None) => self.respond(job, verdict, out),
+            }
+            return;
+        };
+        self.preparing.record_patch(patch.clone());
+        let kind = work.kind();
+        let full = self.settings.batch_bytes;
+        let fits = |b: &Batch| {
+            b.kind == EntryKind::Mutations && kind == EntryKind::Mutations && b.bytes < full
+        };
+        if !self.filling.back().is_some_and(fits) {
+            self.filling.push_back(Batch {
+                kind,
+                patches: Vec::new(),
+                layers: Layers::default(),
+                opened_ms: now.mono_ms,
+                bytes: 0,
+                revision: drawn.revision,
+                stamp_ms: drawn.now_ms,
+                verdicts: Vec::new(),
+            });
+        }
+        if let Some(batch) = self.filling.back_mut() {
+            batch.bytes += patch.size() + result_bytes;
+            batch.layers.push(patch.clone());
+            batch.patches.push(patch);
+            batch.revision = drawn.revision;
+            batch.stamp_ms = drawn.now_ms;
+            batch.verdicts.push((job, verdict));
+        }
+    }
+
+    /// Schedules the next trim for when the oldest remaining receipt expires, clamped to
+    /// `trim_every_ms`. If this trim hit its limit, that time has already passed.
+    fn plan_trim(&mut self, outcome: &Prepared, drawn: Drawn, now: Now) {
+        let (least, most) = self.settings.trim_every_ms;
+        let reply = match outcome {
+            Prepared::Commit { reply, .. } | Prepared::Answer(reply) => Some(reply),
+            Prepared::Refuse(_) => None,
+        };
+        let due_in = match reply {
+            Some(Reply::Trimmed {
+                next_due_ms: Some(due),
+                ..
+            }) => due.saturating_sub(drawn.wall_ms),
+            _ => most,
+        };
+        if let Some(leading) = &mut self.leading {
+            leading.trim_at_ms = now.mono_ms + due_in.clamp(least, most);
+        }
+    }
+}
