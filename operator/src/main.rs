@@ -115,9 +115,9 @@ mod tests {
 
     #[test]
     fn no_log_filter_enables_targets_that_print_headers() {
-        let asked = EnvFilter::new("trace,hyper::proto=trace");
+        let requested = EnvFilter::new("trace,hyper::proto=trace");
         let all = tracing_subscriber::registry()
-            .with(asked)
+            .with(requested)
             .with(no_headers());
         tracing::subscriber::with_default(all, || {
             assert!(enabled!(target: "flower_operator", Level::TRACE));

@@ -87,7 +87,7 @@ pub(crate) fn work(side: Side) -> Result<Vec<Work>> {
 /// The mutations' latencies in each database.
 pub(crate) fn mutations(sides: &mut [Side], page_cache_mib: u64) -> Result<Vec<Vec<Mutation>>> {
     let databases = all(sides, SAMPLES + WARM_UP as u64)?;
-    let told = |kind: &Kind| {
+    let reported = |kind: &Kind| {
         let done = kind.done.get(WARM_UP..).unwrap_or(&kind.done);
         let of = |of: fn(&Done) -> f64| sorted(done.iter().map(of).collect());
         let whole = of(|d| d.evaluate_us + d.apply_us);
@@ -103,6 +103,6 @@ pub(crate) fn mutations(sides: &mut [Side], page_cache_mib: u64) -> Result<Vec<V
     };
     let databases = databases.iter();
     Ok(databases
-        .map(|kinds| kinds.iter().map(told).collect())
+        .map(|kinds| kinds.iter().map(reported).collect())
         .collect())
 }

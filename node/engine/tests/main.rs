@@ -1,5 +1,5 @@
 //! Integration tests of the engine. They share one binary, which is compiled and linked once.
 
 mod differential;
-mod lane;
-mod lane_twin;
+mod sequencer;
+mod sequencer_model;

@@ -64,8 +64,8 @@ pub fn receipt(ended: &Ended) -> Outcome {
         Ended::None(_) => return Outcome::None,
     };
     let fault = value["problem"]["code"].as_str();
-    let told = (returned(&value["result"]), value["revision"].as_u64());
-    match (value["state"].as_str(), fault, told) {
+    let reported = (returned(&value["result"]), value["revision"].as_u64());
+    match (value["state"].as_str(), fault, reported) {
         (Some("in-flight"), _, _) => Outcome::None,
         (Some("stored"), Some(code), _) if code.starts_with("fault:") => {
             Outcome::Receipt(Kept::Fault)
@@ -79,8 +79,8 @@ pub fn receipt(ended: &Ended) -> Outcome {
 
 /// Treats a permanent rejection as a violation, because these clients send no invalid calls.
 pub fn refused(problem: &Problem) -> Option<Outcome> {
-    let told = || Outcome::Forked(format!("permanently rejected: {problem}"));
-    (!problem.retryable && problem.status < 500).then(told)
+    let reported = || Outcome::Forked(format!("permanently rejected: {problem}"));
+    (!problem.retryable && problem.status < 500).then(reported)
 }
 
 fn returned(value: &Value) -> Option<u64> {
@@ -125,9 +125,9 @@ mod tests {
             ("put", json!(null), false),
             ("append", json!("3"), false),
         ] {
-            let told = written(name, &value, 1);
-            assert_eq!(matches!(told, Outcome::Written { .. }), good, "{name}");
-            assert_eq!(is_refused(&told), !good, "{name}");
+            let reported = written(name, &value, 1);
+            assert_eq!(matches!(reported, Outcome::Written { .. }), good, "{name}");
+            assert_eq!(is_refused(&reported), !good, "{name}");
         }
         for bad in [
             json!(null),
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn parses_receipts() {
-        let told = |value| {
+        let reported = |value| {
             receipt(&Ended::Result {
                 value,
                 replayed: false,
@@ -158,12 +158,15 @@ mod tests {
             })
         };
         let none = || json!(null);
-        assert_eq!(told(stored(json!(3), none())), written(3));
-        assert_eq!(told(stored(none(), none())), written(0));
+        assert_eq!(reported(stored(json!(3), none())), written(3));
+        assert_eq!(reported(stored(none(), none())), written(0));
         let fault = json!({ "code": "fault:too-little" });
-        assert_eq!(told(stored(none(), fault)), Outcome::Receipt(Kept::Fault));
-        assert_eq!(told(json!({ "state": "in-flight" })), Outcome::None);
-        assert!(is_refused(&told(none())));
+        assert_eq!(
+            reported(stored(none(), fault)),
+            Outcome::Receipt(Kept::Fault)
+        );
+        assert_eq!(reported(json!({ "state": "in-flight" })), Outcome::None);
+        assert!(is_refused(&reported(none())));
         let refuse = |status, code| {
             let problem = Problem::new(status, code, "", "");
             receipt(&Ended::Problem(Box::new(problem)))

@@ -16,16 +16,16 @@ use crate::history::{Line, Op};
 /// # Errors
 /// When the file cannot be written.
 pub fn write(file: &Path, ops: &[Op], traces: Option<&[u64]>) -> Result<()> {
-    let told = || format!("writing {}", file.display());
-    let mut out = BufWriter::new(File::create(file).with_context(told)?);
+    let action = || format!("writing {}", file.display());
+    let mut out = BufWriter::new(File::create(file).with_context(action)?);
     let end = traces.map(|traces| Line::End {
         traces: traces.to_vec(),
     });
     for line in ops.iter().cloned().map(Line::Op).chain(end) {
-        serde_json::to_writer(&mut out, &line).with_context(told)?;
-        out.write_all(b"\n").with_context(told)?;
+        serde_json::to_writer(&mut out, &line).with_context(action)?;
+        out.write_all(b"\n").with_context(action)?;
     }
-    out.flush().with_context(told)
+    out.flush().with_context(action)
 }
 
 /// Reads a history and the serials of all traces.
@@ -33,12 +33,12 @@ pub fn write(file: &Path, ops: &[Op], traces: Option<&[u64]>) -> Result<()> {
 /// # Errors
 /// If the file is unreadable, is not a history, or lacks its last line.
 pub fn read(file: &Path) -> Result<(Vec<Op>, Vec<u64>)> {
-    let told = || format!("reading {}", file.display());
+    let action = || format!("reading {}", file.display());
     let mut ops = Vec::new();
     let mut end = None;
-    let lines = BufReader::new(File::open(file).with_context(told)?).lines();
+    let lines = BufReader::new(File::open(file).with_context(action)?).lines();
     for (number, line) in lines.enumerate() {
-        let line = line.with_context(told)?;
+        let line = line.with_context(action)?;
         let at = || format!("line {} of {}", number + 1, file.display());
         match serde_json::from_str(&line).with_context(at)? {
             Line::Op(op) => ops.push(op),

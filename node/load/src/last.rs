@@ -34,12 +34,12 @@ pub async fn settle(
     for _ in 0..ROUNDS {
         read_all(target, clients).await;
         let last = last(&clients.history.ops());
-        let told = async {
+        let reported = async {
             while behind(&watched.current(), &last).is_some() {
                 tokio::time::sleep(LOOK).await;
             }
         };
-        if tokio::time::timeout(TOLD, told).await.is_ok() {
+        if tokio::time::timeout(TOLD, reported).await.is_ok() {
             return Ok(());
         }
         wrong = behind(&watched.current(), &last);
@@ -56,8 +56,8 @@ async fn read_all(target: &impl Target, clients: &Clients) {
     ];
     for (name, call, read) in reads {
         let number = clients.history.begin(0, call);
-        let asked = target::read_at(target, &clients.hosts, name, "fresh", &none);
-        let (value, revision) = asked.await;
+        let request = target::read_at(target, &clients.hosts, name, "fresh", &none);
+        let (value, revision) = request.await;
         clients.history.end(number, read(&value, revision));
     }
 }
@@ -67,15 +67,15 @@ fn last(ops: &[Op]) -> Current {
     let fresh = ops.iter().rev();
     let mut fresh = fresh.filter(|op| op.call.class() == Some(Class::Fresh));
     let register = fresh.clone().find_map(|op| match &op.outcome {
-        Outcome::Snapshot(told) => {
-            let mut registers = told.registers.iter();
+        Outcome::Snapshot(reported) => {
+            let mut registers = reported.registers.iter();
             let found = registers.find(|(key, ..)| key == KEY);
             Some(found.map_or((0, 0), |(_, serial, version)| (*serial, *version)))
         }
         _ => None,
     });
     let lists = fresh.find_map(|op| match &op.outcome {
-        Outcome::Lists(told) => Some(told.lists.clone()),
+        Outcome::Lists(reported) => Some(reported.lists.clone()),
         _ => None,
     });
     Current { register, lists }
@@ -83,10 +83,10 @@ fn last(ops: &[Op]) -> Current {
 
 /// The first watcher whose state differs from `last`.
 fn behind(current: &[Current], last: &Current) -> Option<String> {
-    let behind = current.iter().find(|told| *told != last)?;
-    let (told, stored) = (short(behind), short(last));
+    let behind = current.iter().find(|reported| *reported != last)?;
+    let (reported, stored) = (short(behind), short(last));
     Some(format!(
-        "a watcher last received {told}, but the stored value is {stored}"
+        "a watcher last received {reported}, but the stored value is {stored}"
     ))
 }
 
@@ -122,13 +122,13 @@ mod tests {
             Op::made(Call::Lists { class }, Outcome::Lists(Box::new(lists)), 5, 6),
         ];
         let last = last(&ops);
-        let told = |register| Current {
+        let reported = |register| Current {
             register,
             lists: Some(Vec::new()),
         };
-        assert_eq!(last, told(Some((9, 2))));
-        assert_eq!(behind(&[told(Some((9, 2)))], &last), None);
-        for stale in [told(Some((7, 1))), told(None), Current::default()] {
+        assert_eq!(last, reported(Some((9, 2))));
+        assert_eq!(behind(&[reported(Some((9, 2)))], &last), None);
+        for stale in [reported(Some((7, 1))), reported(None), Current::default()] {
             assert!(behind(&[last.clone(), stale], &last).is_some());
         }
     }

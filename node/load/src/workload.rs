@@ -210,7 +210,7 @@ impl<T: Target> Client<T> {
                 op.at.clone_from(&host);
                 op.replays += u32::from(matches!(ended, Ended::Result { replayed: true, .. }));
             });
-            if let Some(outcome) = self.judge(&mut known, ended) {
+            if let Some(outcome) = self.classify(&mut known, ended) {
                 return outcome;
             }
             // Occasionally retry although the outcome is known.
@@ -235,8 +235,8 @@ impl<T: Target> Client<T> {
     async fn receipt(&self, of: u64) {
         let host = &self.all.hosts[(of / RECEIPT_EVERY) as usize % self.all.hosts.len()];
         let path = format!("receipts/{}", key(of));
-        let asked = self.target.other(host, Method::GET, &path, Vec::new());
-        if let Some(ended) = asked.await {
+        let request = self.target.other(host, Method::GET, &path, Vec::new());
+        if let Some(ended) = request.await {
             let outcome = answers::receipt(&ended);
             let call = Call::Receipt { of };
             self.all.history.note(self.number, host, call, outcome);
@@ -244,7 +244,7 @@ impl<T: Target> Client<T> {
     }
 
     /// Processes one attempt's result, and returns the outcome once it is final.
-    fn judge(&mut self, known: &mut Known, ended: Ended) -> Option<Outcome> {
+    fn classify(&mut self, known: &mut Known, ended: Ended) -> Option<Outcome> {
         match ended {
             Ended::Result {
                 value, revision, ..
@@ -252,8 +252,8 @@ impl<T: Target> Client<T> {
                 self.seen = self.seen.max(revision);
                 match &known.value {
                     Some(first) if *first != (value.clone(), revision) => {
-                        let told = format!("{first:?}, then {:?}", (value, revision));
-                        return Some(Outcome::Forked(told));
+                        let mismatch = format!("{first:?}, then {:?}", (value, revision));
+                        return Some(Outcome::Forked(mismatch));
                     }
                     _ => known.value = Some((value, revision)),
                 }
@@ -261,8 +261,8 @@ impl<T: Target> Client<T> {
             }
             Ended::Problem(problem) if problem.code.starts_with("fault:") => {
                 if let Some(first) = &known.value {
-                    let told = format!("{first:?}, then {}", problem.code);
-                    return Some(Outcome::Forked(told));
+                    let mismatch = format!("{first:?}, then {}", problem.code);
+                    return Some(Outcome::Forked(mismatch));
                 }
                 Some(Outcome::Fault)
             }

@@ -111,7 +111,7 @@ impl Dice {
     }
 }
 
-/// A `mend` function for JSON. Replaces `bytes` with one of `valid` in which one value is changed;
+/// A `repair` function for JSON. Replaces `bytes` with one of `valid` in which one value is changed;
 /// the original bytes seed the choices.
 ///
 /// # Panics
@@ -166,13 +166,13 @@ pub fn json_depth<T, E>(bytes: &[u8], decoded: &Result<T, E>) -> Depth {
     }
 }
 
-/// Runs `decode` on `count` random inputs and as many mutations of `valid`. `mend` fixes the format
+/// Runs `decode` on `count` random inputs and as many mutations of `valid`. `repair` fixes the format
 /// and checksum of half of the mutations. If `decode` panics, its input is printed.
 pub fn fuzz(
     seed: u64,
     valid: &[Vec<u8>],
     count: u32,
-    mend: impl Fn(&mut Vec<u8>),
+    repair: impl Fn(&mut Vec<u8>),
     decode: impl Fn(&[u8]) -> Depth,
 ) -> Tally {
     let mut dice = Dice::new(seed);
@@ -192,7 +192,7 @@ pub fn fuzz(
         let mut bytes = valid[dice.below(valid.len())].clone();
         dice.damage(&mut bytes, valid);
         if dice.below(2) == 0 {
-            mend(&mut bytes);
+            repair(&mut bytes);
         }
         let depth = attempt(&bytes);
         tally.damaged += 1;

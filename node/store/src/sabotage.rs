@@ -124,27 +124,28 @@ mod switched {
 
     /// Records that a member may send this vote from now on.
     pub fn vote_told(member: u64, (term, candidate, leads): (u64, u64, bool)) {
-        let told = SentVote {
+        let reported = SentVote {
             term,
             candidate,
             leads,
         };
-        SENT.with_borrow_mut(|all| all.insert(member, told));
+        SENT.with_borrow_mut(|all| all.insert(member, reported));
     }
 
     /// Checks that the vote which a starting member loaded covers every vote that it may have sent.
     pub fn vote_found(member: u64, found: Option<(u64, u64, bool)>) {
-        let Some(told) = SENT.with_borrow(|all| all.get(&member).copied()) else {
+        let Some(reported) = SENT.with_borrow(|all| all.get(&member).copied()) else {
             return;
         };
         let (term, candidate, leads) = found.unwrap_or_default();
-        let known = match (term, leads).cmp(&(told.term, told.leads)) {
+        let known = match (term, leads).cmp(&(reported.term, reported.leads)) {
             Ordering::Less => false,
-            Ordering::Equal => candidate == told.candidate,
+            Ordering::Equal => candidate == reported.candidate,
             Ordering::Greater => true,
         };
         if !known {
-            let why = format!("member {member:016x} told {told:?}, and found {found:?} afterwards");
+            let why =
+                format!("member {member:016x} told {reported:?}, and found {found:?} afterwards");
             FORGOTTEN.with_borrow_mut(|first| first.get_or_insert(why).truncate(400));
         }
     }

@@ -116,14 +116,14 @@ fn unknown_formats_are_refused_and_left_untouched() {
         let names = FileName::ALL.map(|f| sim.contents(f));
         let refused = open(&disk).err().unwrap();
         let OpenError::UnknownFormat {
-            file: told,
+            file: reported,
             found,
             known,
         } = refused
         else {
             panic!("{refused}")
         };
-        assert_eq!((told, found, known), (file, 9, 3));
+        assert_eq!((reported, found, known), (file, 9, 3));
         assert_eq!(
             sim.contents(file),
             names[file as usize],
@@ -260,7 +260,7 @@ fn a_damaged_file_never_causes_an_uncaught_panic() {
 
 #[test]
 fn dropped_flushes_are_detected_or_leave_a_consistent_state() {
-    let (mut opened, mut told) = (0, 0);
+    let (mut opened, mut reported) = (0, 0);
     for seed in 0..150 {
         let sim = SimDisk::new(seed + 5_000);
         let disk: Arc<dyn Disk> = Arc::new(sim.clone());
@@ -290,10 +290,10 @@ fn dropped_flushes_are_detected_or_leave_a_consistent_state() {
                 assert_eq!(view.recount().unwrap(), *view.totals(), "seed {seed}");
                 opened += 1;
             }
-            Ok(Opened::Broken { .. }) => told += 1,
+            Ok(Opened::Broken { .. }) => reported += 1,
             Err(other) => panic!("seed {seed}: {other}"),
         }
     }
-    println!("{told} of 150 told, {opened} opened with an older, coherent state");
-    assert!(told > 20, "{told}");
+    println!("{reported} of 150 told, {opened} opened with an older, coherent state");
+    assert!(reported > 20, "{reported}");
 }

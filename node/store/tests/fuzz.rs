@@ -47,13 +47,13 @@ fn records() -> Vec<LogRecord> {
 fn log_records() {
     let valid: Vec<Vec<u8>> = records().iter().map(|r| r.encode().to_vec()).collect();
     let format = valid[0][0];
-    let mend = |bytes: &mut Vec<u8>| {
+    let repair = |bytes: &mut Vec<u8>| {
         if let Some(first) = bytes.first_mut() {
             *first = format;
         }
         seal(bytes);
     };
-    let tally = fuzz(1, &valid, COUNT, mend, |bytes| {
+    let tally = fuzz(1, &valid, COUNT, repair, |bytes| {
         match LogRecord::decode(bytes) {
             // Accepted input must round-trip.
             Ok(record) => {
@@ -81,19 +81,21 @@ fn entries() {
     };
     let valid: Vec<Vec<u8>> = records().iter().filter_map(entry).collect();
     let format = valid[0][0];
-    let mend = |bytes: &mut Vec<u8>| {
+    let repair = |bytes: &mut Vec<u8>| {
         if let Some(first) = bytes.first_mut() {
             *first = format;
         }
     };
-    let tally = fuzz(2, &valid, COUNT, mend, |bytes| match Entry::decode(bytes) {
-        Ok(entry) => {
-            assert!(entry.patches.iter().all(|patch| patch.is_well_formed()));
-            Depth::Whole
+    let tally = fuzz(2, &valid, COUNT, repair, |bytes| {
+        match Entry::decode(bytes) {
+            Ok(entry) => {
+                assert!(entry.patches.iter().all(|patch| patch.is_well_formed()));
+                Depth::Whole
+            }
+            Err(BadEntry::UnknownFormat(_)) => Depth::Header,
+            Err(BadEntry::Damaged(why)) if why.contains("empty") => Depth::Header,
+            Err(BadEntry::Damaged(_)) => Depth::Body,
         }
-        Err(BadEntry::UnknownFormat(_)) => Depth::Header,
-        Err(BadEntry::Damaged(why)) if why.contains("empty") => Depth::Header,
-        Err(BadEntry::Damaged(_)) => Depth::Body,
     });
     tally.must_be_deep();
 }

@@ -74,7 +74,7 @@ fn with(view: &MemoryView, space: Space, key: &[u8], value: &[u8]) -> MemoryView
     view
 }
 
-/// A `mend` function for records that start with a revision. It restores the format byte after the
+/// A `repair` function for records that start with a revision. It restores the format byte after the
 /// revision.
 fn with_format(format: u8) -> impl Fn(&mut Vec<u8>) {
     move |bytes| {
@@ -352,11 +352,11 @@ fn watch_ids() {
     };
     let valid = id.to_string().into_bytes();
     let form = |bytes: &[u8]| bytes.len() == 49 && bytes.contains(&b'-');
-    let mend = |bytes: &mut Vec<u8>| {
+    let repair = |bytes: &mut Vec<u8>| {
         bytes.resize(49, b'0');
         bytes[16] = b'-';
     };
-    let tally = fuzz(7, &[valid], COUNT, mend, |bytes| {
+    let tally = fuzz(7, &[valid], COUNT, repair, |bytes| {
         let text = String::from_utf8_lossy(bytes);
         match text.parse::<WatchId>() {
             Ok(id) => {

@@ -102,11 +102,11 @@ impl Cuts {
 
 /// The commit that is checked out.
 fn commit() -> String {
-    let asked = Command::new("git")
+    let requested = Command::new("git")
         .args(["rev-parse", "--short=12", "HEAD"])
         .output();
-    let told = asked.ok().filter(|told| told.status.success());
-    let text = told.and_then(|told| String::from_utf8(told.stdout).ok());
+    let response = requested.ok().filter(|response| response.status.success());
+    let text = response.and_then(|response| String::from_utf8(response.stdout).ok());
     text.map_or_else(|| "unknown".into(), |text| text.trim().to_owned())
 }
 
@@ -436,8 +436,8 @@ fn campaign(truth: &Truth, seed: u64, lives: u64, cuts: &mut Cuts) {
 fn durable_data_survives_and_opening_is_bounded() {
     let truth = Truth::new();
     let mut cuts = Cuts::default();
-    let asked = std::env::var(CUTS).ok();
-    let count: u64 = asked.map_or(500, |asked| asked.parse().expect(CUTS));
+    let requested = std::env::var(CUTS).ok();
+    let count: u64 = requested.map_or(500, |requested| requested.parse().expect(CUTS));
     for seed in 1..=count.div_ceil(LIVES) {
         campaign(&truth, seed, LIVES, &mut cuts);
     }

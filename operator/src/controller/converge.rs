@@ -60,8 +60,10 @@ async fn attempt(
         observed: &group.observed,
         view: group.view.as_ref(),
     };
-    let Written { unapplied, unkept } =
-        write_objects(ctx, stage.cluster, stage.observed, stage.view, plan).await?;
+    let Written {
+        unapplied,
+        objection,
+    } = write_objects(ctx, stage.cluster, stage.observed, stage.view, plan).await?;
     if let Some((error, hold)) = unapplied {
         // The step may depend on the object that was rejected.
         plan.step = Step::None;
@@ -92,7 +94,7 @@ async fn attempt(
         *refused = Some(why.clone());
         *plan = plan::plan(group.facts());
     }
-    plan.also(unkept);
+    plan.also(objection);
     Ok((acted, None))
 }
 
@@ -119,7 +121,7 @@ struct Written {
     unapplied: Option<(Error, Hold)>,
     /// A rejected update of a label or owner. Steps still run, because the fix may require
     /// replacing the pod.
-    unkept: Option<Hold>,
+    objection: Option<Hold>,
 }
 
 /// Converts the API server's rejection of a write into a hold.
@@ -155,13 +157,13 @@ async fn write_objects(
 ) -> Result<Written, Error> {
     let mut written = Written::default();
     if !plan.apply {
-        written.unkept = objection(apply::release_claims(ctx, cluster, observed).await)?;
+        written.objection = objection(apply::release_claims(ctx, cluster, observed).await)?;
         return Ok(written);
     }
     // Role labels come first, because clients depend on them and a rejected object must not delay
     // them.
     if let Some(view) = view {
-        written.unkept = objection(apply::roles(ctx, cluster, observed, view).await)?;
+        written.objection = objection(apply::roles(ctx, cluster, observed, view).await)?;
     }
     let manifests = manifests(cluster, observed, plan);
     let applied = apply::apply(ctx, cluster, observed, &manifests).await;
@@ -182,6 +184,6 @@ async fn write_objects(
     let owned = objection(owned)?;
     let pruned = objection(apply::prune(ctx, cluster, observed, &manifests).await)?;
     let labelled = objection(metadata::sync(ctx, cluster, observed).await)?;
-    written.unkept = written.unkept.or(owned).or(pruned).or(labelled);
+    written.objection = written.objection.or(owned).or(pruned).or(labelled);
     Ok(written)
 }

@@ -83,8 +83,8 @@ impl Metrics {
             role("voter", views().map(|view| view.voters().len()).sum());
             role("learner", views().map(|view| view.learners().len()).sum());
         }
-        let asked: usize = all.iter().map(|one| one.observed.nodes.len()).sum();
-        role("unreachable", asked - reports().count());
+        let polled: usize = all.iter().map(|one| one.observed.nodes.len()).sum();
+        role("unreachable", polled - reports().count());
         let stored = all.iter().map(|one| one.observed.stored_bytes()).sum();
         set(&self.stored, &labels, Some(bytes(stored)));
         let resident: Option<u64> = reports().map(|(_, one)| one.footprint.resident_bytes).sum();
@@ -127,8 +127,8 @@ fn margin(inputs: &Inputs<'_>) -> Option<i64> {
         return None;
     }
     let Some(view) = inputs.view else {
-        let asked = matches!(inputs.observed.auth, AuthView::Present(_));
-        return (asked && inputs.observed.group(inputs.cluster.group)?.bootstrapped).then_some(-1);
+        let polled = matches!(inputs.observed.auth, AuthView::Present(_));
+        return (polled && inputs.observed.group(inputs.cluster.group)?.bootstrapped).then_some(-1);
     };
     let voters = view.voters();
     let good = voters.iter().filter(|id| view.caught_up(**id)).count();

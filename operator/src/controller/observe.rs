@@ -378,7 +378,7 @@ async fn nodes(
     cluster: &ValidatedCluster,
     pods: &BTreeMap<Ordinal, PodView>,
 ) -> (BTreeMap<Ordinal, NodeView>, bool) {
-    let asked = pods.iter().filter_map(|(ordinal, pod)| {
+    let requests = pods.iter().filter_map(|(ordinal, pod)| {
         let endpoint = pod.endpoint()?;
         let name = cluster.name.pod(cluster.group, *ordinal);
         Some(async move {
@@ -412,7 +412,7 @@ async fn nodes(
             ((*ordinal, view), locked_out)
         })
     });
-    let (nodes, locked_out): (_, Vec<bool>) = join_all(asked).await.into_iter().unzip();
+    let (nodes, locked_out): (_, Vec<bool>) = join_all(requests).await.into_iter().unzip();
     (nodes, locked_out.contains(&true))
 }
 

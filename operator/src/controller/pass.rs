@@ -302,12 +302,13 @@ async fn watch(
             released?;
             continue;
         }
-        let mut unkept = objection(released)?;
+        let mut first_objection = objection(released)?;
         if let Some(view) = view {
-            unkept = unkept.or(objection(apply::roles(ctx, cluster, observed, view).await)?);
+            first_objection =
+                first_objection.or(objection(apply::roles(ctx, cluster, observed, view).await)?);
         }
         let mut plan = refused::plan(cluster, refusal);
-        plan.also(unkept);
+        plan.also(first_objection);
         outcomes.push(Outcome {
             plan,
             acted: Acted::Nothing,

@@ -298,14 +298,14 @@ fn concerns<'a>(
 pub(super) fn standstill(facts: Facts<'_>, view: Option<&RaftView>) -> Option<Hold> {
     let cluster = facts.cluster;
     // Use every member's report, because a stale spec must not be applied without a leader either.
-    let told = facts
+    let reported = facts
         .observed
         .reports()
         .filter_map(|(_, report)| report.owner.as_ref())
         .chain(view.and_then(|view| view.owner.as_ref()))
         .filter(|owner| owner.uid == cluster.uid)
         .max_by_key(|owner| owner.generation);
-    if let Some(owner) = told.filter(|owner| owner.generation > cluster.generation) {
+    if let Some(owner) = reported.filter(|owner| owner.generation > cluster.generation) {
         return Some(Hold::new(
             Reason::NewerSpecSeen,
             format!(

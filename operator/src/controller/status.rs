@@ -233,9 +233,11 @@ fn members(inputs: &Inputs<'_>) -> Vec<MemberStatus> {
 
 fn member(inputs: &Inputs<'_>, ordinal: Ordinal) -> MemberStatus {
     let report = inputs.observed.report(ordinal);
-    let said = report.and_then(|report| report.identity.member);
-    let configured = inputs.view.and_then(|view| view.member_at(ordinal, said));
-    let id = said.or(configured);
+    let reported = report.and_then(|report| report.identity.member);
+    let configured = inputs
+        .view
+        .and_then(|view| view.member_at(ordinal, reported));
+    let id = reported.or(configured);
     let oom_killed = inputs
         .observed
         .pods
@@ -287,10 +289,10 @@ pub(super) fn new_oom_kills(inputs: &Inputs<'_>) -> Vec<String> {
         .collect()
 }
 
-fn role(inputs: &Inputs<'_>, said: Option<Role>, id: Option<MemberId>) -> &'static str {
+fn role(inputs: &Inputs<'_>, reported: Option<Role>, id: Option<MemberId>) -> &'static str {
     let Some(view) = inputs.view else {
         // Candidates come and go while there is no leader.
-        return match said {
+        return match reported {
             Some(Role::Learner) => "Learner",
             Some(Role::Follower | Role::Candidate | Role::Leader) => "Follower",
             Some(Role::None) | None => "None",

@@ -232,8 +232,8 @@ async fn probe(client: &Client, namespaces: &[Option<String>], health: &Health) 
     let mut highest = 0;
     loop {
         let params = ListParams::default().limit(1);
-        let asked = api.list_metadata(&params);
-        match tokio::time::timeout(PROBE, asked).await {
+        let request = api.list_metadata(&params);
+        match tokio::time::timeout(PROBE, request).await {
             Ok(Ok(list)) => {
                 health.alive();
                 let version = list
@@ -300,8 +300,11 @@ mod tests {
         config.connect_timeout = None;
         let client = patient(config).expect("makes a client");
         let started = Instant::now();
-        let asked = clusters(&client, None).list(&ListParams::default()).await;
-        assert!(matches!(asked, Err(kube::Error::Service(_))), "{asked:?}");
+        let request = clusters(&client, None).list(&ListParams::default()).await;
+        assert!(
+            matches!(request, Err(kube::Error::Service(_))),
+            "{request:?}"
+        );
         assert!(started.elapsed() >= ANSWER);
         assert!(started.elapsed() < SILENCE);
     }

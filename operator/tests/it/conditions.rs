@@ -34,7 +34,7 @@ fn after(case: &Case) -> FlowerClusterStatus {
 }
 
 /// A condition's status and reason, such as `True Healthy`.
-fn said(status: &FlowerClusterStatus, type_: &str) -> String {
+fn condition_summary(status: &FlowerClusterStatus, type_: &str) -> String {
     let found = status.conditions.iter().find(|one| one.type_ == type_);
     found.map_or_else(String::new, |one| format!("{} {}", one.status, one.reason))
 }
@@ -134,8 +134,16 @@ fn conditions_do_not_report_completion_early() {
         let mut case = Case::healthy(3, 3);
         change(&mut case);
         let status = after(&case);
-        assert_eq!(said(&status, "Ready"), ready, "{name}: {status:#?}");
-        assert_eq!(said(&status, "Progressing"), progressing, "{name}");
+        assert_eq!(
+            condition_summary(&status, "Ready"),
+            ready,
+            "{name}: {status:#?}"
+        );
+        assert_eq!(
+            condition_summary(&status, "Progressing"),
+            progressing,
+            "{name}"
+        );
         let serving = case.observed.pods.values().filter(|pod| pod.serves());
         assert_eq!(status.ready_replicas as usize, serving.count(), "{name}");
     }
@@ -189,8 +197,16 @@ fn the_application_status_is_kept_without_a_leader() {
         case.node(0).role = Role::Follower;
         bundle(&mut case, next, refused);
         let status = after(&case);
-        assert_eq!(said(&status, "Available"), "False NoLeader", "{name}");
-        assert_eq!(said(&status, "AppDeployed"), expected, "{name}");
+        assert_eq!(
+            condition_summary(&status, "Available"),
+            "False NoLeader",
+            "{name}"
+        );
+        assert_eq!(
+            condition_summary(&status, "AppDeployed"),
+            expected,
+            "{name}"
+        );
         let app = status.app.expect("an app");
         assert_eq!(app.hash.as_deref(), Some(deployed), "{name}: what runs");
     }

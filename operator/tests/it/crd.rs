@@ -102,11 +102,11 @@ fn too_wide(schema: &Value) -> Vec<&Value> {
         Value::Array(items) => items.iter().flat_map(too_wide).collect(),
         _ => Vec::new(),
     };
-    let room = f64::from(i32::MIN)..=f64::from(i32::MAX);
+    let int32 = f64::from(i32::MIN)..=f64::from(i32::MAX);
     let bounded = |bound: &str| {
         schema[bound]
             .as_f64()
-            .is_some_and(|one| room.contains(&one))
+            .is_some_and(|one| int32.contains(&one))
     };
     if schema["format"] == "int32" && !(bounded("minimum") && bounded("maximum")) {
         found.push(schema);

@@ -121,7 +121,7 @@ fn role() -> BTreeSet<(String, String, String)> {
 }
 
 /// The permission that a request to the API server requires.
-fn asked(method: &str, path: &str) -> Option<(String, String, String)> {
+fn permission_of(method: &str, path: &str) -> Option<(String, String, String)> {
     let parts: Vec<&str> = path.trim_start_matches('/').split('/').collect();
     let (group, rest) = match parts.as_slice() {
         ["api", _, rest @ ..] => ("", rest),
@@ -179,7 +179,7 @@ async fn the_role_allows_the_operators_requests_and_little_more() {
     let role = role();
     let called: BTreeSet<_> = log
         .iter()
-        .filter_map(|seen| asked(&seen.method, &seen.path))
+        .filter_map(|seen| permission_of(&seen.method, &seen.path))
         .collect();
     let missing: Vec<_> = called.difference(&role).collect();
     assert!(missing.is_empty(), "the role lacks {missing:?}");

@@ -22,7 +22,7 @@ use k8s_openapi::jiff::Timestamp;
 use super::support::case::{CLUSTER, Case, id};
 
 /// The step's name with ordinal, or the hold's reason.
-fn said(plan: &Plan) -> String {
+fn plan_summary(plan: &Plan) -> String {
     let at = match &plan.step {
         Step::None => {
             let hold = plan.hold.as_ref().map(|hold| hold.reason);
@@ -48,7 +48,7 @@ fn said(plan: &Plan) -> String {
 pub fn check(cases: Vec<(&str, Case, &str)>) {
     for (name, case, expected) in cases {
         let plan = case.plan();
-        assert_eq!(said(&plan), expected, "{name}: {plan:#?}");
+        assert_eq!(plan_summary(&plan), expected, "{name}: {plan:#?}");
     }
 }
 

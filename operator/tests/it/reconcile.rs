@@ -635,10 +635,10 @@ async fn each_refused_bundle_causes_one_event() {
         world.nodes.0.lock().write(1);
         world.settle().await;
         let state = world.api.0.lock();
-        let told = state.objects.iter().filter(|(key, object)| {
+        let reported = state.objects.iter().filter(|(key, object)| {
             key.contains("/events/") && object["reason"] == "BundleRefused"
         });
-        assert_eq!(told.count(), expected, "{source}");
+        assert_eq!(reported.count(), expected, "{source}");
     }
 }
 

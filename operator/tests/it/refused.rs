@@ -254,8 +254,8 @@ async fn a_refused_label_blocks_nothing_else() {
     refuse(&world, "/pods/orders-g0-0", "PATCH", 403);
     world.pass().await;
     assert_eq!(labelled(&world), [0, leader]);
-    let told = world.status().plan.and_then(|plan| plan.message);
-    assert!(told.is_some_and(|why| why.contains("labelling Pod orders-g0-0")));
+    let reported = world.status().plan.and_then(|plan| plan.message);
+    assert!(reported.is_some_and(|why| why.contains("labelling Pod orders-g0-0")));
     assert_eq!(condition(&world, "QuorumAtRisk"), "True NoFailureTolerated");
     world.pass().await;
     assert_eq!(labelled(&world), [leader]);

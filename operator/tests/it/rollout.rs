@@ -69,8 +69,12 @@ fn the_only_copy_of_the_data_outlives_its_deleted_claim() {
         ),
     ]);
     let hold = alone(|_| {}).plan().hold.expect("a hold");
-    for said in ["data-orders-g0-0", "volume-0", "spec.replicas", "Retain"] {
-        assert!(hold.message.contains(said), "{said}: {}", hold.message);
+    for reported in ["data-orders-g0-0", "volume-0", "spec.replicas", "Retain"] {
+        assert!(
+            hold.message.contains(reported),
+            "{reported}: {}",
+            hold.message
+        );
     }
 }
 

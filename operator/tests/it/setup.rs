@@ -27,8 +27,11 @@ fn series(world: &World, condition: &str) -> Vec<String> {
 
 #[track_caller]
 fn assert_reports(world: &World, condition: &str, start: &str, text: &str) {
-    let said = world.condition(condition);
-    assert!(said.starts_with(start) && said.contains(text), "{said}");
+    let reported = world.condition(condition);
+    assert!(
+        reported.starts_with(start) && reported.contains(text),
+        "{reported}"
+    );
     let (status, reason) = start.split_once(' ').expect("a status and a reason");
     assert_eq!(
         series(world, condition),

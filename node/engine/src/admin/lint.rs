@@ -132,12 +132,12 @@ fn place(source: &str, derived: &str, text: &str) -> Option<usize> {
 
 /// Warns about queries and mutations that are not exported.
 fn hidden(source: &Source, functions: &[(String, String)]) -> Vec<String> {
-    let told = functions.iter().map(|(kind, text)| {
+    let reported = functions.iter().map(|(kind, text)| {
         let line = source.text.find(text).map(|at| source.location(at));
         let line = line.map_or_else(String::new, |line| format!("{line}: "));
         format!("{line}a {kind} is not exported and cannot be called")
     });
-    told.collect()
+    reported.collect()
 }
 
 /// Warns about the first async function. One without `await` passes the run-time checks, yet its
@@ -368,10 +368,13 @@ mod tests {
                 "Date.now() is",
             ),
         ] {
-            let told = misuses(function);
-            assert_eq!(told.len(), 1, "{function}: {told:?}");
-            assert_eq!(told[0].0, Some(1), "{function}");
-            assert!(told[0].1.starts_with(expected), "{function}: {told:?}");
+            let reported = misuses(function);
+            assert_eq!(reported.len(), 1, "{function}: {reported:?}");
+            assert_eq!(reported[0].0, Some(1), "{function}");
+            assert!(
+                reported[0].1.starts_with(expected),
+                "{function}: {reported:?}"
+            );
         }
         let lines = misuses("(db) => {\n  db.a.get('');\n  return db.now;\n}");
         assert_eq!(lines[0].0, Some(3));
@@ -395,11 +398,11 @@ mod tests {
             ),
             ("(db) => db.a.insert({})", "a derived value cannot write"),
         ] {
-            let told = misuses(function);
-            assert_eq!(told.len(), 1, "{function}: {told:?}");
+            let reported = misuses(function);
+            assert_eq!(reported.len(), 1, "{function}: {reported:?}");
             assert!(
-                told[0].0.is_none() && told[0].1.ends_with(expected),
-                "{told:?}"
+                reported[0].0.is_none() && reported[0].1.ends_with(expected),
+                "{reported:?}"
             );
         }
     }
@@ -448,8 +451,8 @@ mod tests {
             const renamed = query({}, () => 2);
             export { renamed as two };",
         );
-        let told = "line 6: a mutation is not exported and cannot be called";
-        assert_eq!(found.advice, [told]);
+        let reported = "line 6: a mutation is not exported and cannot be called";
+        assert_eq!(found.advice, [reported]);
     }
 
     #[test]
@@ -467,11 +470,11 @@ mod tests {
             ))
             .advice
         };
-        let told = declared("{ onError: 'reject' }");
-        assert_eq!(told.len(), 1);
+        let reported = declared("{ onError: 'reject' }");
+        assert_eq!(reported.len(), 1);
         assert!(
-            told[0].starts_with("derived value d has onError"),
-            "{told:?}"
+            reported[0].starts_with("derived value d has onError"),
+            "{reported:?}"
         );
         assert_eq!(
             declared("{ onError: 'reject', materialize: { each: a } }"),

@@ -157,8 +157,8 @@ fn beside_rows(
     let Some(after) = view.get(Space::Meta, meta::SWEEP)? else {
         return Ok(());
     };
-    let room = most.saturating_sub(patch.len());
-    if room == 0 {
+    let remaining = most.saturating_sub(patch.len());
+    if remaining == 0 {
         return Ok(());
     }
     let needless = |key: &[u8]| {
@@ -166,7 +166,7 @@ fn beside_rows(
             && CellId::at(Space::Data, key)
                 .is_some_and(|(id, of)| !used.values.contains(&(id.name().to_owned(), of)))
     };
-    let most = (room, walk::AT_ONCE);
+    let most = (remaining, walk::AT_ONCE);
     let found = walk::stretch(view, Space::Data, &[], &after, most, &needless)?;
     for (key, _) in found.found {
         patch.delete(Space::Data, key);

@@ -359,8 +359,8 @@ fn an_unindexable_row_fails_the_backfill_but_not_the_mutation() {
         panic!("it failed")
     };
     assert!(why.contains("index on s of table things"), "{why}");
-    let told = failed(&site.view).unwrap().unwrap();
-    assert_eq!((told.hash, told.why), (planned.hash, why));
+    let reported = failed(&site.view).unwrap().unwrap();
+    assert_eq!((reported.hash, reported.why), (planned.hash, why));
     assert_eq!(site.current().source.as_ref(), bundle(base));
     // It also fails now that the row exists, and succeeds once the row is gone.
     assert!(site.deploy(indexed).unwrap_err().contains("index on s"));

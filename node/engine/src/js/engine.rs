@@ -216,14 +216,14 @@ impl Engine {
     ) -> Result<T, BundleError> {
         self.meter.stack.begin(&self.context);
         self.context.with(|ctx| {
-            let asked = (|| {
+            let attempt = (|| {
                 let runtime = self.handles.runtime.clone().restore(&ctx)?;
                 let saved = self.namespace.borrow().clone().ok_or(Error::Unknown)?;
                 let namespace = saved.restore(&ctx)?;
                 let sdk = self.handles.sdk.clone().restore(&ctx)?;
                 ask(runtime.get(what)?, namespace, sdk)
             })();
-            asked.map_err(|e| BundleError::one(why(&ctx, &e)))
+            attempt.map_err(|e| BundleError::one(why(&ctx, &e)))
         })
     }
 

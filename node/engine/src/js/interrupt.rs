@@ -26,7 +26,7 @@ pub(super) struct Interrupt {
     /// Set while `idle` is being called.
     advancing: Cell<bool>,
     /// Set when QuickJS polls during those calls, which resets its counter.
-    asked: Cell<bool>,
+    requested: Cell<bool>,
 }
 
 impl Interrupt {
@@ -40,7 +40,7 @@ impl Interrupt {
             context: ctx.as_raw(),
             idle: idle.as_value().as_raw(),
             advancing: Cell::new(false),
-            asked: Cell::new(false),
+            requested: Cell::new(false),
         });
         let opaque = Rc::as_ptr(&interrupt).cast_mut().cast();
         // SAFETY: `ctx` keeps its runtime alive. By the contract, `opaque` is valid at every poll.
@@ -53,7 +53,7 @@ impl Interrupt {
 
     fn must_stop(&self) -> bool {
         if self.advancing.get() {
-            self.asked.set(true);
+            self.requested.set(true);
             return false;
         }
         let stop = self.meter.interrupt();
@@ -78,7 +78,7 @@ impl Interrupt {
                 let (context, this) = (self.context.as_ptr(), qjs::JS_UNDEFINED);
                 qjs::JS_Call(context, self.idle, this, 0, ptr::null_mut());
             }
-            left = match self.asked.take() {
+            left = match self.requested.take() {
                 true => OPERATIONS - 1,
                 false => left - 1,
             };

@@ -199,12 +199,12 @@ impl Isolate {
         let (outcome, running) = self.run(transaction, deadline, |engine| {
             engine.invoke(kind, name, args, stamp)
         });
-        let judged = match running {
+        let validated = match running {
             Some(mut running) => {
                 let reads = std::mem::take(&mut running.transaction.reads).finish();
                 let mut cost = running.transaction.cost;
                 cost.gas = self.meter.gas();
-                match self.judge(name, function, outcome, running) {
+                match self.validate_outcome(name, function, outcome, running) {
                     Ok((result, patch)) => Ok(Evaluated {
                         result,
                         patch: writable.then_some(patch),
@@ -220,7 +220,7 @@ impl Isolate {
             }
             None => Err(calls::broken(name, "the call lost its transaction")),
         };
-        judged.map_err(|failure| {
+        validated.map_err(|failure| {
             let failure = self.locate(failure);
             let _span = LogScope::enter();
             match (&failure.log, &failure.error) {
@@ -366,7 +366,7 @@ impl Isolate {
     }
 
     /// Converts an outcome to a result. An error that stopped the call takes precedence.
-    fn judge(
+    fn validate_outcome(
         &self,
         name: &str,
         function: &flower_api::manifest::Function,

@@ -76,7 +76,7 @@ impl Sequencer {
         }
         // Results that are too large for a receipt use memory until the batch is applied, so they
         // count towards its size.
-        let result_bytes = outcome.unkept_bytes();
+        let result_bytes = outcome.unstored_bytes();
         let term = self.term().unwrap_or(0);
         let (patch, verdict) = match outcome {
             Prepared::Commit { patch, reply } => (Some(patch), Verdict::Reply(reply)),

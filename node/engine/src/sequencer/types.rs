@@ -292,7 +292,7 @@ pub enum Prepared {
 
 impl Prepared {
     /// The size of a result that is kept in memory for its callers but not stored.
-    pub(super) fn unkept_bytes(&self) -> u64 {
+    pub(super) fn unstored_bytes(&self) -> u64 {
         match self {
             Self::Commit {
                 reply: Reply::Mutated { unkept, .. },

@@ -29,7 +29,7 @@ pub enum Key {
 
 /// The result type of a derived value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum ResultType {
     Int,
     /// Fails for large values.
     Bounded,
@@ -54,7 +54,7 @@ pub enum Kept {
 #[derive(Debug, Clone)]
 pub struct Derived {
     pub key: Key,
-    pub answer: Answer,
+    pub answer: ResultType,
     pub kept: Kept,
     pub indexed: bool,
     pub rejects: bool,
@@ -105,19 +105,19 @@ fn random_key(rng: &mut Rng, tables: usize) -> Key {
     }
 }
 
-const ANSWERS: [Answer; 12] = [
-    Answer::Int,
-    Answer::Int,
-    Answer::Int,
-    Answer::Int,
-    Answer::Bounded,
-    Answer::Coarse,
-    Answer::Coarse,
-    Answer::Optional,
-    Answer::Number,
-    Answer::Bool,
-    Answer::Text,
-    Answer::Json,
+const ANSWERS: [ResultType; 12] = [
+    ResultType::Int,
+    ResultType::Int,
+    ResultType::Int,
+    ResultType::Int,
+    ResultType::Bounded,
+    ResultType::Coarse,
+    ResultType::Coarse,
+    ResultType::Optional,
+    ResultType::Number,
+    ResultType::Bool,
+    ResultType::Text,
+    ResultType::Json,
 ];
 
 fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
@@ -132,7 +132,7 @@ fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
         key,
         answer,
         kept,
-        indexed: kept != Kept::Demand && answer != Answer::Json && rng.chance(50),
+        indexed: kept != Kept::Demand && answer != ResultType::Json && rng.chance(50),
         rejects: rng.chance(8),
         body: Vec::new(),
     }
@@ -142,7 +142,7 @@ fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
 fn counted(at: usize) -> [Derived; 2] {
     let derived = |kept, statement| Derived {
         key: Key::Group,
-        answer: Answer::Int,
+        answer: ResultType::Int,
         kept,
         indexed: false,
         rejects: false,
@@ -284,7 +284,7 @@ impl Key {
     }
 }
 
-impl Answer {
+impl ResultType {
     /// The declared type, and the handler's last statement.
     fn text(self) -> (&'static str, &'static str) {
         match self {

@@ -237,14 +237,14 @@ fn difference(at: &str, expected: &Value, found: &Value) -> Option<String> {
     let parts = match (expected, found) {
         (Value::Array(e), Value::Array(f)) if e.len() == f.len() => {
             let pairs = e.iter().zip(f).enumerate();
-            let mut told = pairs.map(|(i, (e, f))| difference(&format!("{at}/{i}"), e, f));
-            told.find_map(|part| part)
+            let mut differences = pairs.map(|(i, (e, f))| difference(&format!("{at}/{i}"), e, f));
+            differences.find_map(|part| part)
         }
         (Value::Object(e), Value::Object(f)) if e.keys().eq(f.keys()) => {
-            let mut told = e
+            let mut differences = e
                 .iter()
                 .map(|(k, e)| difference(&format!("{at}/{k}"), e, &f[k]));
-            told.find_map(|part| part)
+            differences.find_map(|part| part)
         }
         _ => None,
     };

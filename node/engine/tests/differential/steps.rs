@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    app::{Answer, App, Derived, Kept, Key},
+    app::{App, Derived, Kept, Key, ResultType},
     rng::Rng,
 };
 
@@ -180,11 +180,11 @@ fn scan(rng: &mut Rng, app: &App) -> Value {
 /// A read of the index over a derived value.
 fn top(rng: &mut Rng, at: usize, derived: &Derived) -> Value {
     let value = match derived.answer {
-        Answer::Bool => json!(rng.chance(50)),
-        Answer::Text => json!(format!("v{}", rng.below(97))),
-        Answer::Coarse => json!(rng.below(4)),
-        Answer::Number => json!(rng.below(97) as f64 / 4.0),
-        Answer::Optional if rng.chance(20) => Value::Null,
+        ResultType::Bool => json!(rng.chance(50)),
+        ResultType::Text => json!(format!("v{}", rng.below(97))),
+        ResultType::Coarse => json!(rng.below(4)),
+        ResultType::Number => json!(rng.below(97) as f64 / 4.0),
+        ResultType::Optional if rng.chance(20) => Value::Null,
         _ => json!(rng.below(97)),
     };
     let wanted = match (rng.below(4), value.is_null()) {

@@ -10,13 +10,13 @@ const OFF: u64 = 500;
 
 /// The first violation. `revisions` checks that a revision includes all earlier writes.
 pub fn judge(ops: &[Op]) -> Option<String> {
-    let told = ops.iter();
-    let told = told.filter_map(|op| Some((op.ended_ms?, op.outcome.revision()?)));
-    let mut told: Vec<(u64, u64)> = told.collect();
-    told.sort_unstable();
+    let reported = ops.iter();
+    let reported = reported.filter_map(|op| Some((op.ended_ms?, op.outcome.revision()?)));
+    let mut reported: Vec<(u64, u64)> = reported.collect();
+    reported.sort_unstable();
     // Replace each revision with the running maximum.
     let mut newest = 0;
-    for (_, revision) in &mut told {
+    for (_, revision) in &mut reported {
         newest = newest.max(*revision);
         *revision = newest;
     }
@@ -27,7 +27,8 @@ pub fn judge(ops: &[Op]) -> Option<String> {
         };
         let old = op.begun_ms.checked_sub(ms * CLOCKS + OFF)?;
         // The first response with a newer revision.
-        let (ended, known) = told.get(told.partition_point(|(_, told)| *told <= revision))?;
+        let (ended, known) =
+            reported.get(reported.partition_point(|(_, reported)| *reported <= revision))?;
         (*ended < old).then(|| {
             let (at, before) = (&op.at, op.begun_ms - ended);
             format!(

@@ -239,8 +239,8 @@ mod tests {
         for _ in 0..30_000 {
             let ops = random(&mut rng);
             let found = search(&ops, &mut vec![false; ops.len()], 0);
-            let told = judge(&ops);
-            assert_eq!(told.is_none(), found, "{told:?}: {ops:#?}");
+            let reported = judge(&ops);
+            assert_eq!(reported.is_none(), found, "{reported:?}: {ops:#?}");
             *if found { &mut good } else { &mut bad } += 1;
         }
         assert!(good > 5_000 && bad > 5_000, "{good} good and {bad} bad");

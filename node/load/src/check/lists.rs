@@ -28,13 +28,16 @@ pub fn judge(ops: &[Op]) -> Option<String> {
     }
     let all: BTreeSet<&str> = written(ops).collect();
     for op in ops {
-        if let Outcome::Lists(told) = &op.outcome {
-            for list in &told.lists {
+        if let Outcome::Lists(reported) = &op.outcome {
+            for list in &reported.lists {
                 if let Some(why) = known.read(op, list) {
-                    return Some(format!("{why}, at revision {} at {}", told.revision, op.at));
+                    return Some(format!(
+                        "{why}, at revision {} at {}",
+                        reported.revision, op.at
+                    ));
                 }
             }
-            let there: BTreeSet<&str> = told.lists.iter().map(|list| &*list.name).collect();
+            let there: BTreeSet<&str> = reported.lists.iter().map(|list| &*list.name).collect();
             for absent in all.difference(&there) {
                 known.shown(op, absent, 0);
             }
@@ -145,8 +148,8 @@ mod tests {
 
     fn lists(lists: Vec<List>, begun: u64) -> Op {
         let class = Class::Fresh;
-        let told = Lists { revision: 1, lists };
-        let outcome = Outcome::Lists(Box::new(told));
+        let reported = Lists { revision: 1, lists };
+        let outcome = Outcome::Lists(Box::new(reported));
         Op::made(Call::Lists { class }, outcome, begun, begun + 1)
     }
 
@@ -154,8 +157,8 @@ mod tests {
     fn detects_each_kind_of_violation() {
         let (one, two) = (|| append(1, 1, 1), || append(2, 2, 3));
         let mut forgotten = read(&[(1, 1)], 5);
-        if let Outcome::Lists(told) = &mut forgotten.outcome {
-            told.lists[0].holds -= 1;
+        if let Outcome::Lists(reported) = &mut forgotten.outcome {
+            reported.lists[0].holds -= 1;
         }
         for (what, ops, good) in [
             (

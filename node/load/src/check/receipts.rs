@@ -12,8 +12,8 @@ pub fn judge(ops: &[Op]) -> Option<String> {
         let (Call::Receipt { of }, Outcome::Receipt(kept)) = (&op.call, &op.outcome) else {
             return None;
         };
-        let told = &writes.get(of)?.outcome;
-        let fits = match (told, kept) {
+        let reported = &writes.get(of)?.outcome;
+        let fits = match (reported, kept) {
             (Outcome::Written { version, revision }, kept) => {
                 let (version, revision) = (*version, *revision);
                 *kept == Kept::Written { version, revision }
@@ -27,7 +27,7 @@ pub fn judge(ops: &[Op]) -> Option<String> {
             let (client, at) = (op.client, &op.at);
             format!(
                 "the receipt of serial {of} contains {kept:?} at {at}, but client {client} \
-                 received {told:?}"
+                 received {reported:?}"
             )
         })
     })
@@ -44,7 +44,7 @@ mod tests {
             revision: 9,
         };
         let kept = |version, revision| Kept::Written { version, revision };
-        for (told, stored, good) in [
+        for (reported, stored, good) in [
             (written(1), kept(1, 9), true),
             (written(1), kept(2, 9), false),
             (written(1), kept(1, 8), false),
@@ -59,10 +59,10 @@ mod tests {
             (Outcome::Unknown, kept(1, 9), true),
         ] {
             let ops = [
-                Op::made(Call::Transfer { serial: 4 }, told.clone(), 1, 2),
+                Op::made(Call::Transfer { serial: 4 }, reported.clone(), 1, 2),
                 Op::made(Call::Receipt { of: 4 }, Outcome::Receipt(stored), 3, 4),
             ];
-            assert_eq!(judge(&ops).is_none(), good, "{told:?} {stored:?}");
+            assert_eq!(judge(&ops).is_none(), good, "{reported:?} {stored:?}");
         }
     }
 }

@@ -59,15 +59,15 @@ fn read(op: &Op, all: &All<'_>) -> Option<String> {
             let writes = all.registers.get(key.as_str())?;
             shows(op, (key, writes), *revision, found.1)
         }
-        (_, Outcome::Snapshot(told)) => {
-            let shown = told.registers.iter();
+        (_, Outcome::Snapshot(reported)) => {
+            let shown = reported.registers.iter();
             let shown = shown.map(|(key, _, version)| (key.as_str(), *version));
-            shows_all(op, &all.registers, told.revision, shown.collect())
+            shows_all(op, &all.registers, reported.revision, shown.collect())
         }
-        (_, Outcome::Lists(told)) => {
-            let shown = told.lists.iter();
+        (_, Outcome::Lists(reported)) => {
+            let shown = reported.lists.iter();
             let shown = shown.map(|list| (list.name.as_str(), list.items.len() as u64));
-            shows_all(op, &all.lists, told.revision, shown.collect())
+            shows_all(op, &all.lists, reported.revision, shown.collect())
         }
         _ => None,
     }
@@ -118,7 +118,7 @@ mod tests {
             let outcome = Outcome::Read { found, revision };
             Op::made(Call::Get { key, class }, outcome, 1, 2)
         };
-        for (what, told, good) in [
+        for (what, reported, good) in [
             ("before all", get(0, 4), true),
             ("at the first", get(1, 5), true),
             ("between", get(1, 7), true),
@@ -127,7 +127,7 @@ mod tests {
             ("too old, later", get(2, 9), false),
             ("too new", get(3, 8), false),
         ] {
-            let ops = [put(1, 5), put(3, 9), told];
+            let ops = [put(1, 5), put(3, 9), reported];
             assert_eq!(judge(&ops).is_none(), good, "{what}: {:?}", judge(&ops));
         }
         assert!(judge(&[put(1, 5), put(2, 5)]).is_some(), "one revision");
@@ -142,12 +142,12 @@ mod tests {
         let append = Op::made(Call::Append { list, serial }, outcome, 1, 2);
         let class = Class::Local;
         let snapshot = |revision| {
-            let told = Snapshot {
+            let reported = Snapshot {
                 revision,
                 registers: Vec::new(),
                 accounts: Vec::new(),
             };
-            let outcome = Outcome::Snapshot(Box::new(told));
+            let outcome = Outcome::Snapshot(Box::new(reported));
             Op::made(Call::Snapshot { class }, outcome, 3, 4)
         };
         let catalogue = |revision| {
@@ -155,13 +155,13 @@ mod tests {
             let outcome = Outcome::Lists(Box::new(Lists { revision, lists }));
             Op::made(Call::Lists { class }, outcome, 3, 4)
         };
-        for (told, good) in [
+        for (reported, good) in [
             (snapshot(4), true),
             (snapshot(5), false),
             (catalogue(5), true),
             (catalogue(6), false),
         ] {
-            let ops = [put(1, 5), append.clone(), told];
+            let ops = [put(1, 5), append.clone(), reported];
             assert_eq!(judge(&ops).is_none(), good, "{:?}", ops[2]);
         }
     }

@@ -92,12 +92,12 @@ mod tests {
     fn session_guarantees_cover_full_reads() {
         let class = Class::Session(9);
         let snapshot = |revision| {
-            let told = Snapshot {
+            let reported = Snapshot {
                 revision,
                 registers: Vec::new(),
                 accounts: Vec::new(),
             };
-            let outcome = Outcome::Snapshot(Box::new(told));
+            let outcome = Outcome::Snapshot(Box::new(reported));
             Op::made(Call::Snapshot { class }, outcome, 1, 2)
         };
         let catalogue = |revision| {

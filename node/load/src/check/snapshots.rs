@@ -11,37 +11,37 @@ pub fn judge(ops: &[Op], each: i64) -> Option<String> {
     let mut known: BTreeMap<u64, (&Snapshot, &str)> = BTreeMap::new();
     let opened = opened(ops);
     for op in ops {
-        let Outcome::Snapshot(told) = &op.outcome else {
+        let Outcome::Snapshot(reported) = &op.outcome else {
             continue;
         };
-        let sum: i64 = told.accounts.iter().map(|(_, balance)| balance).sum();
-        let money = each * told.accounts.len() as i64;
+        let sum: i64 = reported.accounts.iter().map(|(_, balance)| balance).sum();
+        let money = each * reported.accounts.len() as i64;
         if sum != money {
             return Some(format!(
                 "the accounts hold {sum} instead of {money} at revision {} at {}",
-                told.revision, op.at
+                reported.revision, op.at
             ));
         }
         let before = opened.iter().filter(|ended| **ended < op.begun).count();
-        if op.call.class() == Some(Class::Fresh) && told.accounts.len() < before {
+        if op.call.class() == Some(Class::Fresh) && reported.accounts.len() < before {
             return Some(format!(
                 "a fresh read shows {} accounts at revision {} at {}, but {before} had been \
                  opened",
-                told.accounts.len(),
-                told.revision,
+                reported.accounts.len(),
+                reported.revision,
                 op.at
             ));
         }
-        let (other, at) = known.entry(told.revision).or_insert((told, &op.at));
-        if *other != &**told {
+        let (other, at) = known.entry(reported.revision).or_insert((reported, &op.at));
+        if *other != &**reported {
             return Some(format!(
-                "revision {} differs between {at} and {}: {other:?} and {told:?}",
-                told.revision, op.at
+                "revision {} differs between {at} and {}: {other:?} and {reported:?}",
+                reported.revision, op.at
             ));
         }
     }
-    let told: Vec<_> = known.values().collect();
-    told.windows(2).find_map(|pair| {
+    let reported: Vec<_> = known.values().collect();
+    reported.windows(2).find_map(|pair| {
         let [(before, _), (after, at)] = [pair[0], pair[1]];
         let gone = |name: &String| !after.accounts.iter().any(|(other, _)| other == name);
         let (name, _) = before.accounts.iter().find(|(name, _)| gone(name))?;

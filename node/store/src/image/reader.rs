@@ -12,7 +12,7 @@ use super::{FORMAT, HASH_BYTES, HEADER, Header, MAGIC, PIECE, RUN, TRAILER, Trai
 use crate::{disk::FileName, error::Fatal, view::StateView};
 
 /// Room for frame kind, space, lengths and hash.
-const FRAME_ROOM: usize = 64;
+const FRAME_OVERHEAD: usize = 64;
 
 /// Produces the snapshot frames of a view, in order. It pins the view's pages until dropped.
 pub struct ImageReader {
@@ -122,7 +122,7 @@ impl ImageReader {
         let mut body = vec![space as u8];
         let mut next = Self::enter(space as u8 + 1);
         let visit = &mut |key: &[u8], value: &[u8]| {
-            let size = key.len() + value.len() + 2 * size_of::<u32>() + FRAME_ROOM;
+            let size = key.len() + value.len() + 2 * size_of::<u32>() + FRAME_OVERHEAD;
             let fits = (body.len() + size) as u64 <= FRAME_BYTES;
             if fits {
                 self.records += 1;
@@ -150,8 +150,8 @@ impl ImageReader {
 
     /// A frame with part of an oversized value: space, whether it is the last part, key, bytes.
     fn piece(&mut self, space: Space, key: Vec<u8>, mut rest: Bytes) -> Bytes {
-        let room = FRAME_BYTES as usize - FRAME_ROOM - key.len();
-        let part = rest.split_to(room.min(rest.len()));
+        let capacity = FRAME_BYTES as usize - FRAME_OVERHEAD - key.len();
+        let part = rest.split_to(capacity.min(rest.len()));
         let mut body = vec![space as u8, u8::from(rest.is_empty())];
         body.put_u32(key.len() as u32);
         body.extend_from_slice(&key);

@@ -261,10 +261,10 @@ impl Receiving {
         if self.partial.is_some() {
             return Err(refused("a large value is truncated"));
         }
-        let told = self.header.as_ref().map(|header| header.totals);
+        let declared = self.header.as_ref().map(|header| header.totals);
         if trailer.hash != self.hash.digest128()
             || trailer.records != self.totals.all_records()
-            || told != Some(self.totals)
+            || declared != Some(self.totals)
         {
             return Err(refused(
                 "its contents do not match its header and trailer; frames are missing or \

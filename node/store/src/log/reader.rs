@@ -42,19 +42,19 @@ impl LogReader {
             (disk, within(&tail.records, from..end, max_bytes))
         };
         let mut records = Vec::new();
-        let mut room = max_bytes;
+        let mut remaining = max_bytes;
         if let Some((range, txn)) = disk {
             let wanted = range.end - range.start;
-            records = read_records(&txn, range, &mut room)?;
+            records = read_records(&txn, range, &mut remaining)?;
             if (records.len() as u64) < wanted {
                 return Ok(records);
             }
         }
         for record in recent {
-            if !records.is_empty() && record.size() > room {
+            if !records.is_empty() && record.size() > remaining {
                 break;
             }
-            room = room.saturating_sub(record.size());
+            remaining = remaining.saturating_sub(record.size());
             records.push(record);
         }
         Ok(records)
@@ -104,7 +104,7 @@ impl LogReader {
 fn read_records(
     txn: &ReadTransaction,
     range: Range<u64>,
-    room: &mut u64,
+    remaining: &mut u64,
 ) -> Result<Vec<LogRecord>, Fatal> {
     let what = format!("reading the log from record {}", range.start);
     let failed = |e: redb::Error| Fatal::with(FILE, &what, e);
@@ -121,10 +121,10 @@ fn read_records(
                 format_args!("record {expected} is missing"),
             ));
         }
-        if !records.is_empty() && record.size() > *room {
+        if !records.is_empty() && record.size() > *remaining {
             break;
         }
-        *room = room.saturating_sub(record.size());
+        *remaining = remaining.saturating_sub(record.size());
         records.push(record);
     }
     if records.is_empty() {

@@ -31,8 +31,12 @@ pub(super) fn with(packed: &[u8], space: Space, key: &[u8], value: Option<&[u8]>
         return Some(Bytes::copy_from_slice(packed));
     }
     let body = value.unwrap_or_default();
-    let room = MAX_BYTES.checked_sub(HEAD_BYTES + key.len() + body.len())?;
-    let kept = if packed.len() <= room { packed } else { &[] };
+    let capacity = MAX_BYTES.checked_sub(HEAD_BYTES + key.len() + body.len())?;
+    let kept = if packed.len() <= capacity {
+        packed
+    } else {
+        &[]
+    };
     let [key_length, value_length] =
         [key.len() as u16, value.map_or(ABSENT, |v| v.len() as u16)].map(u16::to_le_bytes);
     let parts = [kept, &[space as u8], &key_length, &value_length, key, body];

@@ -308,7 +308,7 @@ fn oom_killed(container: &ContainerStatus) -> Option<Timestamp> {
 /// The reason a pod is not running: the kubelet's waiting reason with the last termination, or the
 /// scheduler's message.
 fn waiting(pod: &Pod, container: Option<&ContainerStatus>) -> Option<String> {
-    let said = |reason: Option<&String>, message: Option<&String>| {
+    let detail = |reason: Option<&String>, message: Option<&String>| {
         let reason = reason.filter(|text| !text.is_empty())?;
         let message: String = message.map_or(String::new(), |text| {
             format!(": {}", text.chars().take(300).collect::<String>())
@@ -317,16 +317,16 @@ fn waiting(pod: &Pod, container: Option<&ContainerStatus>) -> Option<String> {
     };
     let state = container.and_then(|one| one.state.as_ref());
     if let Some(waits) = state.and_then(|state| state.waiting.as_ref()) {
-        let why = said(waits.reason.as_ref(), waits.message.as_ref())?;
+        let why = detail(waits.reason.as_ref(), waits.message.as_ref())?;
         let last = container.and_then(|one| one.last_state.as_ref()?.terminated.as_ref());
         return Some(match last {
             Some(last) => {
                 let (code, name) = (last.exit_code, pod.metadata.name.as_deref());
                 let name = name.unwrap_or_default();
-                let said = last.message.as_deref().and_then(last_line);
-                let said = said.map_or(String::new(), |line| format!(" with '{line}'"));
+                let detail = last.message.as_deref().and_then(last_line);
+                let detail = detail.map_or(String::new(), |line| format!(" with '{line}'"));
                 format!(
-                    "{why} (exited{said}, exit code {code}; see `kubectl logs {name} --previous`)"
+                    "{why} (exited{detail}, exit code {code}; see `kubectl logs {name} --previous`)"
                 )
             }
             None => why,
@@ -337,7 +337,7 @@ fn waiting(pod: &Pod, container: Option<&ContainerStatus>) -> Option<String> {
     if scheduled.status == "True" {
         return None;
     }
-    said(scheduled.reason.as_ref(), scheduled.message.as_ref())
+    detail(scheduled.reason.as_ref(), scheduled.message.as_ref())
 }
 
 /// The last line of a termination message that holds the tail of the container's log.

@@ -103,14 +103,17 @@ mod tests {
                 volume: bound.then(|| "pv".to_owned()),
                 ..ClaimView::default()
             };
-            let said = not_running(&pod, Some(&claim), "data-x-g0-1");
-            assert!(said.contains(cause) && said.contains(advice), "{said}");
-            assert_eq!(
-                said.contains("spec.storage"),
-                advice.contains("pvc"),
-                "{said}"
+            let advice = not_running(&pod, Some(&claim), "data-x-g0-1");
+            assert!(
+                advice.contains(cause) && advice.contains(advice),
+                "{advice}"
             );
-            assert!(!said.contains("delete"), "{said}");
+            assert_eq!(
+                advice.contains("spec.storage"),
+                advice.contains("pvc"),
+                "{advice}"
+            );
+            assert!(!advice.contains("delete"), "{advice}");
             claim.gone_with = Some("node-2".to_owned());
             assert!(not_running(&pod, Some(&claim), "data-x-g0-1").contains("node-2"));
         }

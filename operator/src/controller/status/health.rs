@@ -15,7 +15,7 @@ use crate::{
 
 use super::{Inputs, advice, risks};
 
-type Said = (bool, Reason, String);
+type ConditionState = (bool, Reason, String);
 
 /// All health conditions of an observed cluster.
 pub fn conditions(
@@ -23,9 +23,9 @@ pub fn conditions(
     status: &FlowerClusterStatus,
     hold: Option<&Hold>,
 ) -> Vec<Wanted> {
-    let mut all = match hold.filter(|_| is_blind(&inputs.observed.auth, status)) {
+    let mut all = match hold.filter(|_| lacks_reports(&inputs.observed.auth, status)) {
         Some(hold) => blind(hold),
-        None => heard(inputs, status, hold),
+        None => from_reports(inputs, status, hold),
     };
     if hibernation::is_active(inputs.cluster, inputs.observed) {
         let expected = [
@@ -34,15 +34,15 @@ pub fn conditions(
             Type::Degraded,
             Type::QuorumAtRisk,
         ];
-        for (_, said) in all.iter_mut().filter(|(type_, _)| expected.contains(type_)) {
-            *said = (
+        for (_, reported) in all.iter_mut().filter(|(type_, _)| expected.contains(type_)) {
+            *reported = (
                 false,
                 Reason::Hibernated,
                 "the cluster is hibernated".to_owned(),
             );
         }
     }
-    all.extend(app(inputs).map(|said| (Type::AppDeployed, said)));
+    all.extend(app(inputs).map(|reported| (Type::AppDeployed, reported)));
     all.into_iter()
         .map(|(type_, (status, reason, message))| Wanted {
             type_,
@@ -55,25 +55,25 @@ pub fn conditions(
 
 /// Whether an existing group cannot be queried for lack of tokens. Missing reports then say nothing
 /// about its health.
-fn is_blind(auth: &AuthView, status: &FlowerClusterStatus) -> bool {
-    let asked = matches!(auth, AuthView::Present(_));
-    !asked && status.groups.iter().any(|group| group.bootstrapped)
+fn lacks_reports(auth: &AuthView, status: &FlowerClusterStatus) -> bool {
+    let polled = matches!(auth, AuthView::Present(_));
+    !polled && status.groups.iter().any(|group| group.bootstrapped)
 }
 
 /// The conditions to update for a group that cannot be queried. The others keep their values.
-fn blind(hold: &Hold) -> Vec<(Type, Said)> {
-    let said = |status| (status, hold.reason, hold.message.clone());
+fn blind(hold: &Hold) -> Vec<(Type, ConditionState)> {
+    let reported = |status| (status, hold.reason, hold.message.clone());
     vec![
-        (Type::Ready, said(false)),
-        (Type::Progressing, said(hold.is_progress())),
+        (Type::Ready, reported(false)),
+        (Type::Progressing, reported(hold.is_progress())),
     ]
 }
 
-fn heard(
+fn from_reports(
     inputs: &Inputs<'_>,
     status: &FlowerClusterStatus,
     hold: Option<&Hold>,
-) -> Vec<(Type, Said)> {
+) -> Vec<(Type, ConditionState)> {
     // These holds explain a missing leader or member better than the generic messages do.
     let cause = hold.filter(|hold| match hold.reason {
         Reason::CopiedVolumes
@@ -112,7 +112,7 @@ fn heard(
     // A spec that is rejected before planning is not checked for staleness.
     let planned = accepted.0 || inputs.plan.apply;
     let stale = planned.then(|| (Type::StaleSpec, stale(hold)));
-    let said = [
+    let reported = [
         (Type::Ready, ready),
         (Type::Accepted, accepted),
         (Type::Available, available),
@@ -121,12 +121,12 @@ fn heard(
         (Type::QuorumAtRisk, quorum(inputs, status)),
         (Type::StorageAtRisk, storage(inputs)),
     ];
-    said.into_iter().chain(stale).collect()
+    reported.into_iter().chain(stale).collect()
 }
 
 /// The `Ready` condition while no step is running: true only if all replicas are voters and ready.
 /// A pause or another hold can interrupt a change midway.
-fn complete(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
+fn complete(inputs: &Inputs<'_>, hold: Option<&Hold>) -> ConditionState {
     let wanted = inputs.cluster.replicas;
     let voters = inputs.view.map_or(0, |view| view.voters().len());
     let pods = &inputs.observed.pods;
@@ -147,7 +147,7 @@ fn complete(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
     (true, Reason::Healthy, message)
 }
 
-fn available(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
+fn available(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> ConditionState {
     let bootstrapped = status.groups.iter().any(|group| group.bootstrapped);
     match inputs.view {
         Some(view) if view.formed && !view.quorum() => (
@@ -178,7 +178,7 @@ fn available(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
     }
 }
 
-fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
+fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> ConditionState {
     let reason = match &inputs.plan.step {
         Step::None => None,
         Step::SaveIdentity { .. }
@@ -222,7 +222,7 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> Said {
     }
 }
 
-fn degraded(inputs: &Inputs<'_>) -> Said {
+fn degraded(inputs: &Inputs<'_>) -> ConditionState {
     if let Some(full) = risks::full_volumes(inputs) {
         return (true, Reason::StorageFull, full.message);
     }
@@ -287,7 +287,7 @@ fn degraded(inputs: &Inputs<'_>) -> Said {
     )
 }
 
-fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
+fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> ConditionState {
     let Some(view) = inputs.view else {
         let lost = status.groups.iter().any(|group| group.bootstrapped);
         return if lost {
@@ -339,7 +339,7 @@ fn quorum(inputs: &Inputs<'_>, status: &FlowerClusterStatus) -> Said {
     }
 }
 
-fn storage(inputs: &Inputs<'_>) -> Said {
+fn storage(inputs: &Inputs<'_>) -> ConditionState {
     if let Some(full) = risks::full_volumes(inputs) {
         return (true, Reason::SpaceLow, full.message);
     }
@@ -369,7 +369,7 @@ fn storage(inputs: &Inputs<'_>) -> Said {
     )
 }
 
-fn stale(hold: Option<&Hold>) -> Said {
+fn stale(hold: Option<&Hold>) -> ConditionState {
     match hold {
         Some(hold) if hold.reason == Reason::NewerSpecSeen => {
             (true, Reason::NewerSpecSeen, hold.message.clone())
@@ -384,7 +384,7 @@ fn stale(hold: Option<&Hold>) -> Said {
 
 /// The `AppDeployed` condition. Without a leader it is left unchanged, unless the desired bundle
 /// has changed.
-fn app(inputs: &Inputs<'_>) -> Option<Said> {
+fn app(inputs: &Inputs<'_>) -> Option<ConditionState> {
     let (hash, refused) = match &inputs.observed.app {
         AppView::Unmanaged => return None,
         AppView::Unusable { reason, message } => return Some((false, *reason, message.clone())),
@@ -402,7 +402,7 @@ fn app(inputs: &Inputs<'_>) -> Option<Said> {
     let short = hash.get(..12).unwrap_or(hash);
     let view = inputs.view.filter(|view| view.formed);
     let build = view.and_then(|view| view.build.as_ref());
-    let said = match (view, refused, build.filter(|build| build.hash == *hash)) {
+    let reported = match (view, refused, build.filter(|build| build.hash == *hash)) {
         (Some(view), ..) if view.deployment.as_ref() == Some(hash) => {
             (true, Reason::Deployed, format!("bundle {short} is active"))
         }
@@ -432,7 +432,7 @@ fn app(inputs: &Inputs<'_>) -> Option<Said> {
             format!("bundle {short} will be deployed once the group has formed and has a leader"),
         ),
     };
-    Some(said)
+    Some(reported)
 }
 
 /// The reason the deployment was deferred, in this reconciliation or a recent one.
@@ -466,12 +466,15 @@ mod tests {
             (AuthView::Missing, false, false),
             (AuthView::Present(Vec::new()), true, false),
         ] {
-            assert_eq!(is_blind(&auth, &formed(bootstrapped)), expected);
+            assert_eq!(lacks_reports(&auth, &formed(bootstrapped)), expected);
         }
-        let said = blind(&Hold::new(Reason::AuthSecretInvalid, "no token"));
+        let reported = blind(&Hold::new(Reason::AuthSecretInvalid, "no token"));
         let expected = [(Type::Ready, false), (Type::Progressing, true)];
-        let types: Vec<(Type, bool)> = said.iter().map(|(type_, one)| (*type_, one.0)).collect();
+        let types: Vec<(Type, bool)> = reported
+            .iter()
+            .map(|(type_, one)| (*type_, one.0))
+            .collect();
         assert_eq!(types, expected);
-        assert!(said.iter().all(|(_, one)| one.2 == "no token"));
+        assert!(reported.iter().all(|(_, one)| one.2 == "no token"));
     }
 }

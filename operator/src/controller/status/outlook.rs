@@ -124,12 +124,12 @@ pub(crate) fn snapshot_event(
             format!("the snapshot transfer to pod {pod} has ended"),
         ));
     };
-    let told = old
+    let reported = old
         .snapshot
         .as_ref()
         .is_some_and(|old| old.pod == *pod && old.percent / 25 == percent / 25);
     let left = seconds_left.map_or(String::new(), |seconds| format!(", about {seconds} s left"));
-    (!told).then(|| {
+    (!reported).then(|| {
         (
             Reason::SnapshotProgress,
             format!("sending a snapshot to pod {pod}: {percent}%{left}"),

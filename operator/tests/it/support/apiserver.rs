@@ -245,7 +245,7 @@ impl State {
 
     fn list(&mut self, key: &str, query: &str) -> (u16, Value) {
         let wanted = selector(query);
-        let named = asked(query, "fieldSelector");
+        let named = selector_terms(query, "fieldSelector");
         // `apps/v1/statefulsets` is the collection in all namespaces.
         let (group, plural) = key.rsplit_once('/').unwrap_or(("", key));
         let everywhere = format!("{group}/namespaces/");
@@ -447,11 +447,11 @@ fn is_object(key: &str) -> bool {
 
 /// The label selector of a list or watch.
 fn selector(query: &str) -> Vec<(String, String)> {
-    asked(query, "labelSelector")
+    selector_terms(query, "labelSelector")
 }
 
 /// The names and values in one of the query's selectors.
-fn asked(query: &str, selector: &str) -> Vec<(String, String)> {
+fn selector_terms(query: &str, selector: &str) -> Vec<(String, String)> {
     form(query)
         .into_iter()
         .filter(|(name, _)| name == selector)

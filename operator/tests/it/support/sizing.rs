@@ -109,7 +109,7 @@ impl World {
 
     #[track_caller]
     pub fn assert_holds(&self, text: &str) {
-        let said = self.condition("Progressing");
-        assert!(said.contains(text), "{said}");
+        let reported = self.condition("Progressing");
+        assert!(reported.contains(text), "{reported}");
     }
 }

@@ -109,7 +109,7 @@ fn list(names: &[&str]) -> String {
 mod tests {
     use crate::js::{self, Limits};
 
-    fn told(body: &str) -> Vec<(usize, String)> {
+    fn warnings(body: &str) -> Vec<(usize, String)> {
         let source = format!(
             "import {{ derived, mutation, query, t, table }} from '@flower/sdk';
             const a = table('tasks', {{ n: t.int() }}, {{ indexes: {{ byN: ['n'] }} }});
@@ -150,7 +150,7 @@ mod tests {
                 (1, table("taskz")),
             ),
         ] {
-            assert_eq!(told(body), [expected], "{body}");
+            assert_eq!(warnings(body), [expected], "{body}");
         }
     }
 
@@ -170,6 +170,6 @@ mod tests {
                 db.tasks.byN.range().all(), db.tasks.old?.range(), db.twice.get({ a: 'x' }),
                 db.twice.byValue.range().all(), 'db.tasks.old.range()', new Span().all()];
             });";
-        assert_eq!(told(body), []);
+        assert_eq!(warnings(body), []);
     }
 }

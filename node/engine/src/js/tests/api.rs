@@ -294,10 +294,10 @@ fn numbers_are_stable_across_rereads() {
         let done = world
             .mutate_raw("go", &format!("{{\"n\":{text}}}"))
             .unwrap();
-        let told: Value = serde_json::from_str(&done.result).unwrap();
+        let reported: Value = serde_json::from_str(&done.result).unwrap();
         world.view.apply(&done.patch.unwrap().seal());
-        assert_eq!(told[1], true, "{text}");
-        let left = world.mutate("end", json!({ "id": told[0] }));
+        assert_eq!(reported[1], true, "{text}");
+        let left = world.mutate("end", json!({ "id": reported[0] }));
         assert_eq!(left, json!([]), "{text}");
     }
 }

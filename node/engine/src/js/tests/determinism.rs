@@ -165,8 +165,8 @@ fn set_methods_reject_operands_without_a_size() {
            try { set[way](['admin']); return 'taken'; } catch (e) { return e.name; }
          }), set.isDisjointFrom(new Map([['admin', 1]])), set.union(new Set([1])).size];",
     );
-    let told = world.f();
-    assert_eq!(told, json!([vec!["TypeError"; 7], false, 2]));
+    let reported = world.f();
+    assert_eq!(reported, json!([vec!["TypeError"; 7], false, 2]));
 }
 
 /// Builtins that the prelude replaces still follow the language specification.

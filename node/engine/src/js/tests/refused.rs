@@ -296,10 +296,10 @@ fn an_unpaired_surrogate_is_rejected_and_its_field_named() {
           try { tx.rows.insert(row); return 'stored'; } catch (e) { return e.message; }
         }));",
     );
-    let told = world.mutate("store", json!({}));
-    assert_eq!(told[0], "stored");
+    let reported = world.mutate("store", json!({}));
+    assert_eq!(reported[0], "stored");
     for (at, field) in [(1, "name"), (2, "more")] {
-        let text = told[at].as_str().unwrap();
+        let text = reported[at].as_str().unwrap();
         let expected = format!(
             "a row of rows cannot be stored: field '{field}' contains an unpaired surrogate"
         );

@@ -26,8 +26,8 @@ export const see = query({}, (db, { pet }) => db.get(used, { pet }));";
 fn uses_up(world: &mut World, ns: &[u64], setting: &str) {
     let before = world.view.entries().count();
     let error = world.fails("many", json!({ "ns": ns }));
-    let told = (error.code.as_str(), error.setting.as_deref());
-    assert_eq!(told, ("budget", Some(setting)), "{ns:?}: {error}");
+    let reported = (error.code.as_str(), error.setting.as_deref());
+    assert_eq!(reported, ("budget", Some(setting)), "{ns:?}: {error}");
     let cell = "while evaluating used({\"pet\":\"";
     assert!(error.detail.contains(cell), "{ns:?}: {}", error.detail);
     assert_eq!(world.view.entries().count(), before, "{ns:?}");

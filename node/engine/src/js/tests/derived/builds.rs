@@ -244,8 +244,8 @@ fn backfill_errors_fail_the_deployment_and_never_a_mutation() {
     let PageEnd::Failed(why) = world.build(1) else {
         panic!("it failed")
     };
-    let told = format!("total({{\"order\":{dear}}}): too dear");
-    assert!(why.contains(&told), "{why}");
+    let reported = format!("total({{\"order\":{dear}}}): too dear");
+    assert!(why.contains(&reported), "{why}");
     let failed = deploy::failed(&world.view).unwrap().unwrap();
     assert_eq!(failed.why, why);
     assert!(deploy::pending(&world.view).unwrap().is_none());
@@ -273,8 +273,8 @@ fn reading_a_value_index_in_a_derived_value_is_an_error() {
     let PageEnd::Failed(why) = world.build(1_000) else {
         panic!("it failed")
     };
-    let told = "a derived value cannot read the index of a derived value";
-    assert!(why.contains(told), "{why}");
+    let reported = "a derived value cannot read the index of a derived value";
+    assert!(why.contains(reported), "{why}");
 }
 
 #[test]

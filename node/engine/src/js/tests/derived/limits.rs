@@ -139,8 +139,8 @@ fn a_limit_that_ends_a_cell_and_then_the_call_is_named() {
     ] {
         let mut world = world_with(&app(body, ""), limits);
         let error = world.fails("bare", json!({"owner": "ann"}));
-        let told = (error.status, error.code.as_str(), error.setting.as_deref());
-        assert_eq!(told, (500, "budget", Some(setting)), "{body}");
+        let reported = (error.status, error.code.as_str(), error.setting.as_deref());
+        assert_eq!(reported, (500, "budget", Some(setting)), "{body}");
         assert!(error.detail.starts_with(KEY), "{body}: {}", error.detail);
     }
     // No setting is named if none would help, or if the application threw the error itself.
@@ -150,8 +150,8 @@ fn a_limit_that_ends_a_cell_and_then_the_call_is_named() {
     ] {
         let mut world = world(&app(body, ""));
         let error = world.fails("bare", json!({"owner": "ann"}));
-        let told = (error.status, error.code.as_str(), error.setting.as_deref());
-        assert_eq!(told, (500, "internal", None), "{body}");
+        let reported = (error.status, error.code.as_str(), error.setting.as_deref());
+        assert_eq!(reported, (500, "internal", None), "{body}");
     }
 }
 
@@ -192,8 +192,8 @@ fn a_function_that_fails_and_recovers() {
     assert_eq!(cost.cells, 2);
     let error = world.fails("keep", json!({"owner": "ann"}));
     assert_eq!((error.status, error.code.as_str()), (410, "fault:sold"));
-    let told = (error.detail.as_str(), error.data);
-    assert_eq!(told, ("gone", Some(json!({"n": 2}))));
+    let reported = (error.detail.as_str(), error.data);
+    assert_eq!(reported, ("gone", Some(json!({"n": 2}))));
     world.mutate("change", json!({"owner": "ann", "n": 5}));
     assert_eq!(world.query("see", json!({"owner": "ann"})), 5);
 }
@@ -208,8 +208,8 @@ fn an_error_can_refuse_the_mutation() {
     world.mutate("pet", json!({"owner": "ann", "n": 4}));
     let before = world.view.entries().count();
     let error = world.fails("pet", json!({"owner": "ann", "n": 1}));
-    let told = (error.status, error.code.as_str());
-    assert_eq!(told, (409, "derived-rejected"));
+    let reported = (error.status, error.code.as_str());
+    assert_eq!(reported, (409, "derived-rejected"));
     assert_eq!(error.detail, format!("{KEY}: too much"));
     assert_eq!(world.view.entries().count(), before);
     // Both on creation and when a handler reads it, whether or not the handler catches the error.
@@ -291,8 +291,8 @@ fn keys_are_checked_where_they_are_read() {
             "invalid key: it has 5005 bytes; the limit is 4096",
         ),
     ] {
-        let told = world.query("wrong", json!({ "key": key }));
-        assert_eq!(told, format!("TypeError: d: {expected}"));
+        let reported = world.query("wrong", json!({ "key": key }));
+        assert_eq!(reported, format!("TypeError: d: {expected}"));
     }
     let error = world.query_fails("odd", json!({}));
     let expected = "the first argument must be a value returned by derived(…)";

@@ -96,9 +96,9 @@ fn run(world: &mut World, fresh: &mut World, acts: &[Act], reached: &mut Reached
         };
         reached.steps += 1;
         if let Err(error) = world.mutate_raw(name, &args.to_string()) {
-            let told = error.to_string();
+            let reported = error.to_string();
             let thrown = world.isolate.thrown().is_some();
-            assert!(thrown || told.contains("cycle"), "{told}");
+            assert!(thrown || reported.contains("cycle"), "{reported}");
             assert!(before.entries().eq(world.view.entries()));
             reached.refused += 1;
         }

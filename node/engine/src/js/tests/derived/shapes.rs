@@ -135,8 +135,8 @@ fn a_cycle_error_lists_its_cells() {
         json!({"b": "x", "x": "c"}),
     ] {
         let error = world.fails("set", cells.clone());
-        let told = (error.status, error.code.as_str());
-        assert_eq!(told, (409, "derived-cycle"), "{cells}");
+        let reported = (error.status, error.code.as_str());
+        assert_eq!(reported, (409, "derived-cycle"), "{cells}");
         let path = error.detail.split(": ").nth(1).unwrap();
         let path: Vec<&str> = path.split(" → ").collect();
         assert_eq!(path.first(), path.last(), "{}", error.detail);

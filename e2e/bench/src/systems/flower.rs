@@ -17,7 +17,7 @@ use crate::workload::{Call, Operation};
 pub use setup::{Setup, leader, member, report};
 
 /// The key-value application.
-pub const KV: &str = include_str!("../../../apps/kv.js");
+pub const KV: &str = include_str!("../../apps/kv.js");
 
 /// The content type of requests.
 pub const JSON: (&str, &str) = ("content-type", "application/json");

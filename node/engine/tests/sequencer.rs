@@ -16,18 +16,18 @@ use flower_engine::{
     view::MemoryView,
 };
 
-use crate::lane::batching::replicating;
+use crate::sequencer::batching::replicating;
 
 /// A sequencer and its clock.
 struct Bench {
-    lane: Sequencer,
+    sequencer: Sequencer,
     now: Now,
 }
 
 impl Bench {
     fn new(settings: SequencerSettings) -> Self {
         Self {
-            lane: Sequencer::new(settings),
+            sequencer: Sequencer::new(settings),
             now: Now {
                 mono_ms: 0,
                 wall_ms: 1_000_000,
@@ -52,7 +52,7 @@ impl Bench {
 
     /// Handles an event, and returns its effects except wake-ups.
     fn step(&mut self, event: Event) -> Vec<Effect> {
-        let mut effects = self.lane.step(event, self.now);
+        let mut effects = self.sequencer.step(event, self.now);
         effects.retain(|e| !matches!(e, Effect::WakeAt { .. }));
         effects
     }
@@ -212,7 +212,7 @@ fn one_call_is_prepared_proposed_and_answered_when_applied() {
     assert!(bench.step(Event::Flushed { batch: *batch }).is_empty());
     let effects = bench.step(Event::Applied { batch: *batch });
     assert_eq!(answers(&effects), [(1, "done".into())]);
-    assert!(!bench.lane.in_flight(b"_\0client\0k"));
+    assert!(!bench.sequencer.in_flight(b"_\0client\0k"));
 }
 
 #[test]
@@ -237,8 +237,12 @@ fn the_next_batch_fills_while_the_previous_one_is_flushed() {
         (3, Revision(13))
     );
     let effects = bench.step(Event::Applied { batch: second.0 });
-    let told: Vec<u64> = answers(&effects).into_iter().map(|(t, _)| t).collect();
-    assert_eq!(told, [1, 2, 3], "in order, those of the first batch first");
+    let responded: Vec<u64> = answers(&effects).into_iter().map(|(t, _)| t).collect();
+    assert_eq!(
+        responded,
+        [1, 2, 3],
+        "in order, those of the first batch first"
+    );
 }
 
 #[test]
@@ -257,7 +261,7 @@ fn full_batches_skip_the_flush_wait_and_then_apply_backpressure() {
             batches += proposed(&effects).len();
         }
         assert_eq!(batches, 3, "at most three unacknowledged");
-        assert_eq!(bench.lane.queued(), 4, "one more is full and waits");
+        assert_eq!(bench.sequencer.queued(), 4, "one more is full and waits");
     }
 }
 
@@ -385,9 +389,9 @@ fn losing_leadership_separates_unproposed_calls_from_unknown_outcomes() {
     let (b, ..) = preparing(&effects);
     let (c, ..) = preparing(&bench.prepared(b, 4));
     let effects = bench.step(Event::LostLeadership);
-    let mut told = answers(&effects);
-    told.sort();
-    assert_eq!(told, [2, 3, 4].map(|t| (t, "NotLeading".to_owned())));
+    let mut responded = answers(&effects);
+    responded.sort();
+    assert_eq!(responded, [2, 3, 4].map(|t| (t, "NotLeading".to_owned())));
     assert!(effects.iter().any(|e| matches!(e, Effect::DropSpeculation)));
     assert!(bench.prepared(c, 4).is_empty(), "of an earlier leadership");
     let effects = bench.step(Event::Failed {
@@ -411,10 +415,10 @@ fn a_rejected_batch_ends_the_term_and_its_calls_can_be_forwarded() {
         batch,
         why: BatchFailure::NotDone,
     });
-    let mut told = answers(&effects);
-    told.sort();
-    assert_eq!(told, [1, 2].map(|t| (t, "NotLeading".to_owned())));
-    assert_eq!(bench.lane.term(), None);
+    let mut responded = answers(&effects);
+    responded.sort();
+    assert_eq!(responded, [1, 2].map(|t| (t, "NotLeading".to_owned())));
+    assert_eq!(bench.sequencer.term(), None);
 }
 
 #[test]
@@ -441,7 +445,7 @@ fn timeouts_report_whether_the_outcome_is_known() {
             (2, "timeout NotApplied".into()),
         ]
     );
-    assert_eq!(bench.lane.queued(), 0, "nobody waits for it");
+    assert_eq!(bench.sequencer.queued(), 0, "nobody waits for it");
     assert_eq!(
         proposed(&bench.prepared(job, 4)).len(),
         1,
@@ -491,7 +495,7 @@ fn a_full_queue_refuses_calls_but_not_admin_commands() {
         deadline_ms: 10_000,
     });
     assert!(mark.is_empty());
-    assert_eq!(bench.lane.queued(), 3);
+    assert_eq!(bench.sequencer.queued(), 3);
 }
 
 #[test]
@@ -536,7 +540,7 @@ fn the_leader_trims_receipts_when_they_expire() {
         stamp_ms: 0,
         seed: 1,
     };
-    let effects = bench.lane.step(gained, bench.now);
+    let effects = bench.sequencer.step(gained, bench.now);
     assert_eq!(wake(&effects), Some(1_000));
     bench.now.mono_ms = 1_000;
     let effects = bench.step(Event::Deadline);
@@ -562,7 +566,7 @@ fn the_leader_trims_receipts_when_they_expire() {
         outcome,
         reads: None,
     };
-    let effects = bench.lane.step(prepared(*job, outcome), bench.now);
+    let effects = bench.sequencer.step(prepared(*job, outcome), bench.now);
     assert!(proposed(&effects).is_empty());
     assert_eq!(wake(&effects), Some(8_000));
     bench.now.mono_ms = 8_000;
@@ -574,7 +578,7 @@ fn the_leader_trims_receipts_when_they_expire() {
         patch: Arc::new(patch.seal()),
         reply: trimmed(None),
     };
-    let effects = bench.lane.step(prepared(job, outcome), bench.now);
+    let effects = bench.sequencer.step(prepared(job, outcome), bench.now);
     assert_eq!(proposed(&effects)[0].1.kind, EntryKind::Trim);
     assert_eq!(wake(&effects), Some(68_000));
 }
@@ -632,7 +636,7 @@ fn mutations_are_evaluated_concurrently_and_validated_in_order() {
     assert_eq!((entry.patches.len(), entry.revision), (4, Revision(13)));
     assert_eq!(entry.patches[0].writes()[0].key, "x");
     assert_eq!(preparations(&effects).len(), 1, "the fourth begins");
-    assert_eq!(bench.lane.conflicts(), 0);
+    assert_eq!(bench.sequencer.conflicts(), 0);
 }
 
 #[test]
@@ -646,7 +650,7 @@ fn a_mutation_with_a_stale_read_set_is_reevaluated() {
         [(b, 1)],
         "over the patch of the first"
     );
-    assert_eq!(bench.lane.conflicts(), 1);
+    assert_eq!(bench.sequencer.conflicts(), 1);
     let batch = proposed(&effects)[0].0;
     let effects = bench.ended(b, writes("y"), reads(&["x", "y"]));
     assert!(preparations(&effects).is_empty(), "the second try holds");
@@ -740,14 +744,14 @@ fn repeated_conflicts_make_concurrent_evaluation_rare() {
         for (batch, _) in proposed(&effects) {
             effects.extend(bench.step(Event::Applied { batch }));
         }
-        if bench.lane.queued() < 4 {
+        if bench.sequencer.queued() < 4 {
             effects.extend(bench.call(2 * next, &format!("k{next}"), "{}"));
             effects.extend(bench.call(2 * next + 1, &format!("l{next}"), "{}"));
         }
         open.extend(preparations(&effects).iter().map(|(job, _)| *job));
         open.sort();
     }
-    let conflicts = bench.lane.conflicts();
+    let conflicts = bench.sequencer.conflicts();
     assert!((5..30).contains(&conflicts), "{conflicts} conflicts");
 }
 

@@ -82,7 +82,7 @@ fn first_seed() -> u64 {
 }
 
 /// Shrinks a failing case and describes it.
-fn told(seed: u64, case: Case, why: String) -> String {
+fn failure_report(seed: u64, case: Case, why: String) -> String {
     let (case, why) = shrink::shrink(case, why);
     let mut out = format!(
         "FLOWER_DIFFERENTIAL_SEED={seed} fails {why}\n\n{}\n",
@@ -117,7 +117,7 @@ fn play(steps: u64, planted: Option<Planted>) -> Result<Tally, String> {
                     if first.is_none() {
                         *first = Some(match planted {
                             Some(_) => format!("seed {seed} {why}"),
-                            None => told(seed, case, why),
+                            None => failure_report(seed, case, why),
                         });
                     }
                 }
@@ -149,7 +149,7 @@ fn the_engine_agrees_with_the_reference() {
         if let Err(why) = played {
             panic!(
                 "{}",
-                with_stack(1, || told(seed, case.clone(), why.clone())).remove(0)
+                with_stack(1, || failure_report(seed, case.clone(), why.clone())).remove(0)
             );
         }
         return;
@@ -169,10 +169,11 @@ fn the_engine_agrees_with_the_reference() {
 /// Deployments start in the middle of a sequence of calls.
 #[test]
 fn a_backfill_between_calls_matches_the_reference() {
-    let told = |seed: u64, why: String| panic!("FLOWER_DIFFERENTIAL_SEED={seed} fails {why}");
+    let failure_report =
+        |seed: u64, why: String| panic!("FLOWER_DIFFERENTIAL_SEED={seed} fails {why}");
     if let Some(seed) = number("FLOWER_DIFFERENTIAL_SEED") {
         let played = with_stack(1, || deployments::play(seed)).remove(0);
-        played.unwrap_or_else(|why| told(seed, why));
+        played.unwrap_or_else(|why| failure_report(seed, why));
         return;
     }
     let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(DEFAULT_STEPS);
@@ -187,7 +188,7 @@ fn a_backfill_between_calls_matches_the_reference() {
             }
             let seed = first_seed().wrapping_add(case);
             let played = deployments::play(seed);
-            tally += played.unwrap_or_else(|why| told(seed, why));
+            tally += played.unwrap_or_else(|why| failure_report(seed, why));
         }
     });
     let tally = tallies

@@ -7,7 +7,7 @@ use super::{Bench, preparing, proposed};
 #[test]
 fn a_batch_lingers_only_for_calls_in_progress_and_only_briefly() {
     let mut bench = Bench::new(SequencerSettings::default());
-    bench.lane = bench.lane.with_linger(10);
+    bench.sequencer = bench.sequencer.with_linger(10);
     bench.lead(1);
     let (alone, ..) = preparing(&bench.call(1, "alone", "{}"));
     let batch = proposed(&bench.prepared(alone, 10))[0].0;
@@ -22,7 +22,7 @@ fn a_batch_lingers_only_for_calls_in_progress_and_only_briefly() {
         job = preparing(&effects).0;
     }
     bench.now.mono_ms = 9;
-    let effects = bench.lane.step(Event::Deadline, bench.now);
+    let effects = bench.sequencer.step(Event::Deadline, bench.now);
     assert!(matches!(effects[..], [Effect::WakeAt { mono_ms: 10 }]));
     bench.now.mono_ms = 10;
     let batches = proposed(&bench.step(Event::Deadline));
@@ -36,7 +36,7 @@ fn a_batch_lingers_only_for_calls_in_progress_and_only_briefly() {
 /// A sequencer with 200 calls queued, and the job of the first.
 fn backlogged() -> (Bench, JobId) {
     let mut bench = Bench::new(SequencerSettings::default());
-    bench.lane = bench.lane.with_linger(10);
+    bench.sequencer = bench.sequencer.with_linger(10);
     bench.lead(1);
     let (job, ..) = preparing(&bench.call(0, "first", "{}"));
     for ticket in 1..200 {
@@ -71,7 +71,7 @@ fn a_slow_mutation_closes_the_batch_despite_a_backlog() {
 /// A sequencer with one batch flushed but not applied, which is returned, and a second one open.
 pub(super) fn replicating() -> (Bench, BatchId) {
     let mut bench = Bench::new(SequencerSettings::default());
-    bench.lane = bench.lane.with_linger(10);
+    bench.sequencer = bench.sequencer.with_linger(10);
     bench.lead(1);
     let (job, ..) = preparing(&bench.call(1, "a", "{}"));
     let batch = proposed(&bench.prepared(job, 10))[0].0;

@@ -22,7 +22,7 @@ use crate::systems::System;
 use results::Garden;
 use settings::{Routing, Settings};
 
-const PIZZA: &str = include_str!("../../../../docs/examples/pizza.js");
+const PIZZA: &str = include_str!("../../../docs/examples/pizza.js");
 
 const MAIN: &str = "main";
 const DIRECT: &str = "direct";

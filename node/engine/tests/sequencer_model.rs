@@ -36,7 +36,7 @@ enum Move {
     /// The oldest proposed batch is applied.
     Apply,
     /// Leadership is lost, and `survivors` of the proposed batches are committed anyway.
-    Lose { survivors: usize, told: bool },
+    Lose { survivors: usize, notified: bool },
     /// This node leads again.
     Lead,
     /// Time passes.
@@ -49,7 +49,7 @@ fn moves() -> impl Strategy<Value = Vec<Move>> {
         8 => (0..4usize).prop_map(|which| Move::Prepare { which }),
         4 => Just(Move::Flush),
         4 => Just(Move::Apply),
-        1 => (0..4usize, any::<bool>()).prop_map(|(survivors, told)| Move::Lose { survivors, told }),
+        1 => (0..4usize, any::<bool>()).prop_map(|(survivors, notified)| Move::Lose { survivors, notified }),
         2 => Just(Move::Lead),
         2 => (1..400u64).prop_map(|ms| Move::Wait { ms }),
     ];
@@ -59,7 +59,7 @@ fn moves() -> impl Strategy<Value = Vec<Move>> {
 type Preparing = (JobId, Arc<Command>, Drawn, Arc<dyn View>);
 
 struct World {
-    lane: Sequencer,
+    sequencer: Sequencer,
     now: Now,
     term: u64,
     next_ticket: u64,
@@ -168,7 +168,7 @@ fn prepare(view: &dyn View, work: &Command, drawn: Drawn) -> (Prepared, Option<A
 impl World {
     fn new() -> Self {
         Self {
-            lane: Sequencer::new(SequencerSettings {
+            sequencer: Sequencer::new(SequencerSettings {
                 queue: 8,
                 parallel: 3,
                 batch_bytes: 1_500,
@@ -193,7 +193,7 @@ impl World {
     }
 
     fn step(&mut self, event: Event) {
-        for effect in self.lane.step(event, self.now) {
+        for effect in self.sequencer.step(event, self.now) {
             match effect {
                 Effect::Prepare {
                     job,
@@ -306,9 +306,12 @@ impl World {
                     self.step(Event::Applied { batch });
                 }
             }
-            Move::Lose { survivors, told } => self.lose(survivors, told),
+            Move::Lose {
+                survivors,
+                notified,
+            } => self.lose(survivors, notified),
             Move::Lead => {
-                if self.lane.term().is_none() {
+                if self.sequencer.term().is_none() {
                     self.lead();
                 }
             }
@@ -323,8 +326,8 @@ impl World {
 
     /// Loses leadership. The first `survivors` proposed batches are committed, and the rest are
     /// lost.
-    fn lose(&mut self, survivors: usize, told: bool) {
-        if told {
+    fn lose(&mut self, survivors: usize, notified: bool) {
+        if notified {
             self.step(Event::LostLeadership);
         }
         for (at, (batch, entry, _)) in std::mem::take(&mut self.log).into_iter().enumerate() {
@@ -340,7 +343,7 @@ impl World {
         }
         self.preparing.clear();
         self.step(Event::LostLeadership);
-        assert_eq!(self.lane.term(), None);
+        assert_eq!(self.sequencer.term(), None);
     }
 
     fn lead(&mut self) {
@@ -356,7 +359,7 @@ impl World {
 
     /// Restores leadership and finishes all pending work.
     fn settle(&mut self) {
-        if self.lane.term().is_none() {
+        if self.sequencer.term().is_none() {
             self.lead();
         }
         for _ in 0..200 {
