@@ -103,17 +103,17 @@ mod tests {
                 volume: bound.then(|| "pv".to_owned()),
                 ..ClaimView::default()
             };
-            let advice = not_running(&pod, Some(&claim), "data-x-g0-1");
+            let message = not_running(&pod, Some(&claim), "data-x-g0-1");
             assert!(
-                advice.contains(cause) && advice.contains(advice),
-                "{advice}"
+                message.contains(cause) && message.contains(advice),
+                "{message}"
             );
             assert_eq!(
-                advice.contains("spec.storage"),
+                message.contains("spec.storage"),
                 advice.contains("pvc"),
-                "{advice}"
+                "{message}"
             );
-            assert!(!advice.contains("delete"), "{advice}");
+            assert!(!message.contains("delete"), "{message}");
             claim.gone_with = Some("node-2".to_owned());
             assert!(not_running(&pod, Some(&claim), "data-x-g0-1").contains("node-2"));
         }

@@ -1,0 +1,50 @@
+//! Targets for coverage-guided fuzzing; `e2e/fuzz/run` runs them.
+#![forbid(unsafe_code)]
+
+mod database;
+mod decoders;
+mod values;
+
+/// Code under test, with valid inputs to start from.
+pub struct Target {
+    /// Its name on the command line.
+    pub name: &'static str,
+    /// Inputs that it accepts.
+    pub seeds: fn() -> Vec<Vec<u8>>,
+    /// Returns whether the input was accepted, and panics on a wrong result.
+    pub run: fn(&[u8]) -> bool,
+}
+
+/// Every target.
+pub const TARGETS: [Target; 7] = [
+    values::ARGUMENTS,
+    values::RESULTS,
+    decoders::RECORDS,
+    decoders::LOG,
+    decoders::SNAPSHOT,
+    decoders::IMPORT,
+    decoders::SOURCE,
+];
+
+#[cfg(test)]
+mod tests {
+    use super::TARGETS;
+
+    #[test]
+    fn every_target_accepts_its_seeds() {
+        for target in TARGETS {
+            let seeds = (target.seeds)();
+            assert!(!seeds.is_empty(), "{}", target.name);
+            for seed in seeds {
+                let text = String::from_utf8_lossy(&seed);
+                assert!((target.run)(&seed), "{}: {text}", target.name);
+            }
+        }
+    }
+
+    #[test]
+    fn the_script_lists_every_target() {
+        let names = TARGETS.map(|target| target.name).join(" ");
+        assert!(include_str!("../run").contains(&format!("({names})")));
+    }
+}
