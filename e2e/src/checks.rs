@@ -18,7 +18,7 @@ const SIMULATE: &str = "e2e/simulate";
 const QUICK_MODULES: &str = "cli:: serve:: released:: reference::";
 
 /// Output lines with these phrases carry figures and go into the report.
-const FIGURES: [&str; 2] = ["fresh reads of others", " from seed "];
+const FIGURES: [&str; 3] = ["fresh reads of others", " from seed ", " inputs reached "];
 
 /// A command that must succeed in the workspace root.
 pub struct Check {
@@ -180,6 +180,11 @@ pub fn searches(seed: u32) -> Vec<Check> {
             "power_cut",
             format!("FLOWER_POWER_CUTS=12000 {nice} {TEST} --test it power_cut::"),
         ),
+        Check::new(
+            "sanitizer",
+            format!("{nice} e2e/fuzz/sanitized test --quiet --tests"),
+        ),
+        Check::new("fuzzing", format!("{nice} e2e/fuzz/run 60")),
     ]
 }
 

@@ -245,16 +245,13 @@ mod tests {
             "{BEFORE}
             derived('d', {{ s: t.text() }}, t.int(), () => 1, {{ materialize: 'always' }});"
         ));
-        let reported = |before: &Manifest| {
+        let effect = |before: &Manifest| {
             let all = compare(before, &values).into_iter();
             all.map(|d| (d.impact, d.what)).collect::<Vec<_>>()
         };
         let built = |what: &str| [(Impact::NeedsBuild, what.to_owned())];
-        assert_eq!(reported(&before), built("adds derived value d"));
-        assert_eq!(
-            reported(&values),
-            built("derived value d will be recomputed")
-        );
+        assert_eq!(effect(&before), built("adds derived value d"));
+        assert_eq!(effect(&values), built("derived value d will be recomputed"));
         let keyed = |ty: &str| {
             manifest(&format!(
                 "{BEFORE}
@@ -262,11 +259,11 @@ mod tests {
             ))
         };
         let changed = "changes the declaration of derived value d";
-        assert_eq!(reported(&keyed("t.text(5)")), built(changed));
+        assert_eq!(effect(&keyed("t.text(5)")), built(changed));
         let lost = "; its key changes: stored cells that do not match the new key are dropped until a \
                     mutation reads them again";
         assert_eq!(
-            reported(&keyed("t.int()")),
+            effect(&keyed("t.int()")),
             built(&format!("{changed}{lost}"))
         );
     }
