@@ -14,8 +14,8 @@ const HEAD: &str = "# Footprint\n\n\
      own customer (215 bytes of JSON), three lines, a derived subtotal and a materialized total \
      (`node/bench/src/workload.js`). Data is loaded through the production evaluator and store \
      in one process, with a receipt per mutation and without networking or replication.\n\n\
-     The page is generated from the JSON files in this directory. To record a run, use `flower \
-     bench footprint --orders N --output json`.\n";
+     To reproduce this page, save `flower bench footprint --orders N --output json` for each \
+     size, and pass the files to `flower-bench page`.\n";
 
 /// A table: heading row, then rows.
 fn table(out: &mut String, head: &[String], rows: &[Vec<String>]) {
