@@ -4,6 +4,7 @@
 //!   inverts one step that a guarantee depends on.
 //! - Counters of the states that a campaign must reach.
 //! - A record of the votes that members may have sent, which only the members can observe.
+//! - Substitutes for services that a node reaches without its `Env`, such as the backup store.
 
 /// A bug that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -78,15 +79,41 @@ impl Break {
     }
 }
 
+/// A bug that can be injected into indexes, end users, timestamps or backups. These are not
+/// variants of [`Break`], because that released type is exhaustive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FeatureBug {
+    /// The range reads of a user's mutation, and so its uniqueness checks, are not validated.
+    UniqueNotValidated,
+    /// A mutation's reads of totals are not validated.
+    TotalsNotValidated,
+    /// All users share one scope for their receipts.
+    ReceiptsShared,
+    /// An expired token is accepted.
+    ExpiryIgnored,
+    /// `tx.now` is the wall clock, even if that has gone back.
+    TimestampFollowsClock,
+    /// A node trusts its own clock against a majority.
+    ClockNotCompared,
+    /// A failed upload of a log segment counts as done.
+    UploadErrorIgnored,
+    /// A restore to a time replays too much of the log.
+    RestoreOvershoots,
+    /// A restore to a time trusts the timestamps of a wrong clock.
+    WrongClockTrusted,
+}
+
 #[cfg(feature = "sim")]
 mod switched {
     use std::{
+        any::Any,
         cell::{Cell, RefCell},
         cmp::Ordering,
         collections::BTreeMap,
     };
 
-    use super::Break;
+    use super::{Break, FeatureBug};
 
     /// A vote: its term, its candidate, and whether that candidate is the leader.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,6 +127,8 @@ mod switched {
         static SENT: RefCell<BTreeMap<u64, SentVote>> = const { RefCell::new(BTreeMap::new()) };
         static FORGOTTEN: RefCell<Option<String>> = const { RefCell::new(None) };
         static BROKEN: Cell<Option<Break>> = const { Cell::new(None) };
+        static INJECTED: Cell<Option<FeatureBug>> = const { Cell::new(None) };
+        static SUBSTITUTE: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
         static REACHED: RefCell<BTreeMap<&'static str, u64>> = const { RefCell::new(BTreeMap::new()) };
     }
 
@@ -115,6 +144,26 @@ mod switched {
         BROKEN.set(what);
         SENT.take();
         FORGOTTEN.take();
+    }
+
+    /// Like [`is_broken`], for a [`FeatureBug`].
+    pub fn is_injected(bug: FeatureBug) -> bool {
+        INJECTED.get() == Some(bug)
+    }
+
+    /// Like [`set`], for a [`FeatureBug`].
+    pub fn inject(bug: Option<FeatureBug>) {
+        INJECTED.set(bug);
+    }
+
+    /// The substitute that this thread's simulation has set, if it has type `T`.
+    pub fn substitute<T: Clone + 'static>() -> Option<T> {
+        SUBSTITUTE.with_borrow(|service| service.as_ref()?.downcast_ref().cloned())
+    }
+
+    /// Replaces the substitute of this thread's simulation.
+    pub fn set_substitute<T: 'static>(service: T) {
+        SUBSTITUTE.set(Some(Box::new(service)));
     }
 
     /// Records that this thread's simulation reached a state.
@@ -162,7 +211,24 @@ mod switched {
 }
 
 #[cfg(feature = "sim")]
-pub use switched::{is_broken, reach, set, take_reached, vote_forgotten, vote_found, vote_told};
+pub use switched::{
+    inject, is_broken, is_injected, reach, set, set_substitute, substitute, take_reached,
+    vote_forgotten, vote_found, vote_told,
+};
+
+/// Always false without the `sim` feature.
+#[cfg(not(feature = "sim"))]
+#[inline]
+pub const fn is_injected(_: FeatureBug) -> bool {
+    false
+}
+
+/// Always `None` without the `sim` feature.
+#[cfg(not(feature = "sim"))]
+#[inline]
+pub const fn substitute<T>() -> Option<T> {
+    None
+}
 
 /// Always false without the `sim` feature.
 #[cfg(not(feature = "sim"))]

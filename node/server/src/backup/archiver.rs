@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use anyhow::Result;
 use flower_api::limits::MIB;
-use flower_store::LogReader;
+use flower_store::{
+    LogReader,
+    sabotage::{FeatureBug, is_injected},
+};
 
 use super::{
     catalog::{self, Catalog, Document},
@@ -121,9 +124,12 @@ impl Leader {
                 cursor.uploaded = None;
                 break;
             };
-            archive
+            let uploaded = archive
                 .upload(&timeline.child(LOG), &range.segment(), chunk)
-                .await?;
+                .await;
+            if !is_injected(FeatureBug::UploadErrorIgnored) {
+                uploaded?;
+            }
             cursor.uploaded = Some(range.1);
         }
         let heartbeat_ms = archive.settings.heartbeat().as_millis() as u64;

@@ -7,7 +7,10 @@ use flower_api::{
     limits::MIB,
 };
 use flower_engine::key::meta;
-use flower_store::{ImageError, LogRecord, Payload, Received, Receiving, Verified};
+use flower_store::{
+    ImageError, LogRecord, Payload, Received, Receiving, Verified,
+    sabotage::{FeatureBug, is_injected},
+};
 use futures::{StreamExt, stream};
 use tokio::sync::Semaphore;
 
@@ -231,6 +234,9 @@ fn stamp_if_after(record: &LogRecord, target: Target) -> Option<u64> {
         return None;
     };
     let after = match target {
+        Target::TimeMs(at) if is_injected(FeatureBug::RestoreOvershoots) => {
+            entry.stamp_ms > at + 200
+        }
         Target::TimeMs(at) => entry.stamp_ms > at,
         Target::Revision(at) => entry.revision > at,
         Target::Latest => false,

@@ -16,6 +16,7 @@ use flower_api::{
     ClusterId,
     backup::{Provider, Store},
 };
+use flower_store::sabotage;
 use futures::{StreamExt, TryStreamExt, future::ready};
 use object_store::{
     ListResult, ObjectMeta, ObjectStore, ObjectStoreExt,
@@ -73,6 +74,9 @@ impl Folder {
         let (provider, bucket, prefix) = store.check().map_err(Error::msg)?;
         let mut s3 = None;
         let store: Box<dyn ObjectStore> = match provider {
+            _ if let Some(simulated) = sabotage::substitute::<Arc<dyn ObjectStore>>() => {
+                Box::new(simulated)
+            }
             Provider::S3 => Box::new(s3.insert(providers::s3(store, bucket)?).clone().build()?),
             Provider::Gcs => Box::new(providers::gcs(store)?.with_bucket_name(bucket).build()?),
             Provider::Azure => {

@@ -12,6 +12,7 @@ use std::{
 };
 
 use flower_api::MemberId;
+use flower_store::sabotage::{FeatureBug, is_injected};
 use futures::future::join_all;
 use openraft::async_runtime::watch::WatchReceiver;
 use parking_lot::Mutex;
@@ -63,7 +64,7 @@ impl AgreedClock {
 impl Clock for AgreedClock {
     fn wall_ms(&self) -> u64 {
         let (own_ms, offset_ms) = (self.own.wall_ms(), self.offset_ms.load(Relaxed));
-        if offset_ms == UNCHECKED {
+        if offset_ms == UNCHECKED || is_injected(FeatureBug::ClockNotCompared) {
             return own_ms;
         }
         let agreed_ms = self.own.mono().ms().saturating_add_signed(offset_ms);

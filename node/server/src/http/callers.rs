@@ -14,6 +14,7 @@ use flower_api::{
     wire::Problem,
 };
 use flower_engine::partition::Partition;
+use flower_store::sabotage::{FeatureBug, is_injected};
 use http::{HeaderValue, header::AUTHORIZATION, request::Parts};
 
 use super::{
@@ -91,6 +92,7 @@ impl Identity {
             None => "client",
             Some((Role::Admin, _)) => "admin",
             Some((Role::Anonymous, _)) => "anonymous",
+            Some(_) if is_injected(FeatureBug::ReceiptsShared) => "user",
             Some((Role::User(_, user), _)) => &user.subject,
         }
     }

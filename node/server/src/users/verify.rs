@@ -6,6 +6,7 @@ use flower_api::{
     access::{TOKEN_EXPIRED, unauthenticated},
     wire::Problem,
 };
+use flower_store::sabotage::{FeatureBug, is_injected};
 use jsonwebtoken::{
     Validation,
     errors::{Error, ErrorKind},
@@ -92,7 +93,7 @@ impl Verifier {
 
     /// Fails if the token has expired, is not valid yet, or its key has been withdrawn.
     pub fn check_current(&self, user: &User, now_ms: u64) -> Result<(), Box<Problem>> {
-        if now_ms >= user.valid_ms.end {
+        if now_ms >= user.valid_ms.end && !is_injected(FeatureBug::ExpiryIgnored) {
             let detail = "the user token has expired; get a new one from the identity provider";
             Err(Box::new(Problem::new(
                 401,

@@ -6,7 +6,9 @@
 use std::{ops::Bound, sync::Arc};
 
 use flower_api::{
-    Revision, admin,
+    Revision,
+    access::Caller,
+    admin,
     report::StoredOwner,
     wire::{Problem, code},
 };
@@ -18,7 +20,7 @@ use flower_engine::{
     sequencer::{Command, Drawn, Mark, Mutation, Prepared, Reply},
 };
 
-use flower_store::sabotage::{Break, is_broken};
+use flower_store::sabotage::{Break, FeatureBug, is_broken, is_injected};
 
 use crate::workers::{Call, Isolates, Purpose};
 
@@ -188,7 +190,7 @@ fn mutate(
             let ended = receipt::keep(&done.result);
             let unkept = (ended == Ended::ResultNotKept).then(|| done.result.into());
             let patch = with_readers(done.patch.unwrap_or_default());
-            (patch, ended, unkept, Some(certified(done.reads)))
+            (patch, ended, unkept, Some(certified(done.reads, call)))
         }
         Err(CallError::Storage(error)) => return Err(error),
         Err(CallError::Fault(problem)) if !call.minted => {
@@ -225,9 +227,12 @@ fn run_handler(
     view: Arc<dyn View>,
     call: &Mutation,
     hash: &str,
-    drawn: Drawn,
+    mut drawn: Drawn,
     deadline: &Deadline,
 ) -> (Result<Evaluated, CallError>, Option<ReadSet>) {
+    if is_injected(FeatureBug::TimestampFollowsClock) {
+        drawn.now_ms = drawn.wall_ms;
+    }
     let evaluation = Call {
         hash,
         purpose: Purpose::Mutation,
@@ -240,16 +245,24 @@ fn run_handler(
     (evaluated, isolates.take_failed_reads())
 }
 
-/// Returns `reads` unchanged, except under [`Break::CertificateForgetsRange`].
-fn certified(reads: ReadSet) -> ReadSet {
-    if !is_broken(Break::CertificateForgetsRange) {
+/// Returns `reads` unchanged, unless an injected bug drops some of them.
+fn certified(reads: ReadSet, call: &Mutation) -> ReadSet {
+    let drops_ranges = is_broken(Break::CertificateForgetsRange)
+        || is_injected(FeatureBug::UniqueNotValidated) && matches!(call.caller, Caller::User(_));
+    let drops_totals = is_injected(FeatureBug::TotalsNotValidated);
+    if !drops_ranges && !drops_totals {
         return reads;
     }
-    let mut records = ReadSetBuilder::default();
+    let mut kept = ReadSetBuilder::default();
     for (space, key) in reads.records() {
-        records.record(space, key);
+        if !(drops_totals && space == Space::Index) {
+            kept.record(space, key);
+        }
     }
-    records.finish()
+    for window in reads.windows().filter(|_| !drops_ranges) {
+        kept.window(window.clone());
+    }
+    kept.finish()
 }
 
 /// Returns `patch` unchanged, except under [`Break::ReaderRecordNotWritten`].
