@@ -159,7 +159,9 @@ impl Consensus {
             .await
             .map_err(|e| Fatal::new(format!("consensus cannot start: {e}")))?;
         links.contacts().begin(&raft);
+        let clock = clock::AgreedClock::new(env);
         let server = Server {
+            clock: clock.clone(),
             env: env.clone(),
             raft: raft.clone(),
             links: links.clone(),
@@ -176,7 +178,7 @@ impl Consensus {
         let opened = Self(Arc::new(Inner {
             env: env.clone(),
             fences: Fences::new(env, &raft, &links),
-            clock: clock::AgreedClock::new(env),
+            clock,
             me,
             settings,
             raft,

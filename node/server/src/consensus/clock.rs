@@ -6,7 +6,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
+        atomic::{AtomicI64, Ordering::Relaxed},
     },
     time::Duration,
 };
@@ -35,12 +35,15 @@ const STARTING: Duration = Duration::from_secs(10);
 const UNCHECKED: i64 = i64::MIN;
 
 /// The node's own clock, unless that is far from the time of the last comparison.
-pub(super) struct AgreedClock {
+pub(crate) struct AgreedClock {
     own: Arc<dyn Clock>,
     /// The agreed time minus the monotonic clock, in milliseconds.
     offset_ms: AtomicI64,
-    /// Whether the last comparison has already found the node's own clock wrong.
-    overruled: AtomicBool,
+    /// The same for the node's own clock at that comparison.
+    own_offset_ms: AtomicI64,
+    /// Whether the last comparison found the node's own clock wrong. Locked during a comparison, so
+    /// that older readings cannot replace newer ones.
+    overruled: tokio::sync::Mutex<bool>,
     jumped: Notify,
     skew_ms: Mutex<Option<u64>>,
 }
@@ -50,10 +53,20 @@ impl AgreedClock {
         Arc::new(Self {
             own: env.clock.clone(),
             offset_ms: AtomicI64::new(UNCHECKED),
-            overruled: AtomicBool::new(false),
+            own_offset_ms: AtomicI64::new(UNCHECKED),
+            overruled: tokio::sync::Mutex::default(),
             jumped: Notify::new(),
             skew_ms: Mutex::default(),
         })
+    }
+
+    /// Reads the node's own clock, and starts a comparison if it has jumped since the last one.
+    pub fn own_ms(&self) -> u64 {
+        let (own_ms, compared) = (self.own.wall_ms(), self.own_offset_ms.load(Relaxed));
+        if compared != UNCHECKED && self.offset_of(own_ms).abs_diff(compared) > MAX_SKEW_MS {
+            self.jumped.notify_one();
+        }
+        own_ms
     }
 
     fn offset_of(&self, wall_ms: u64) -> i64 {
@@ -63,16 +76,14 @@ impl AgreedClock {
 
 impl Clock for AgreedClock {
     fn wall_ms(&self) -> u64 {
-        let (own_ms, offset_ms) = (self.own.wall_ms(), self.offset_ms.load(Relaxed));
+        let offset_ms = self.offset_ms.load(Relaxed);
         if offset_ms == UNCHECKED || is_injected(FeatureBug::ClockNotCompared) {
-            return own_ms;
+            return self.own.wall_ms();
         }
+        let own_ms = self.own_ms();
         let agreed_ms = self.own.mono().ms().saturating_add_signed(offset_ms);
         if own_ms.abs_diff(agreed_ms) <= MAX_SKEW_MS {
             return own_ms;
-        }
-        if !self.overruled.load(Relaxed) {
-            self.jumped.notify_one();
         }
         agreed_ms
     }
@@ -96,6 +107,11 @@ impl Consensus {
         self.0.clock.clone()
     }
 
+    /// Brings the agreed clock and the skew up to date.
+    pub(crate) async fn refresh_clock(&self) {
+        self.compare_clocks().await;
+    }
+
     /// The distance within which a majority's clocks, or all that responded, were from this node's
     /// at the last comparison.
     pub(crate) fn clock_skew_ms(&self) -> Option<u64> {
@@ -104,6 +120,7 @@ impl Consensus {
 
     /// Compares the clocks now, and returns the verdict.
     async fn compare_clocks(&self) -> Verdict {
+        let mut was_overruled = self.0.clock.overruled.lock().await;
         let (clock, metrics) = (&self.0.clock, self.metrics());
         let membership = &metrics.membership_config;
         let voters: Vec<u64> = membership.voter_ids().collect();
@@ -136,15 +153,16 @@ impl Consensus {
             Verdict::Agreed | Verdict::Undecided => own,
         };
         clock.offset_ms.store(offset, Relaxed);
+        clock.own_offset_ms.store(own, Relaxed);
         let overruled = offset != UNCHECKED && offset != own;
-        if overruled && !clock.overruled.load(Relaxed) {
+        if overruled && !*was_overruled {
             let ahead_ms = own - offset;
             error!(
                 ahead_ms,
                 "this node's clock disagrees with its peers; correct it"
             );
         }
-        clock.overruled.store(overruled, Relaxed);
+        *was_overruled = overruled;
         verdict
     }
 }

@@ -33,12 +33,16 @@ pub(crate) async fn status(
     let view = group.reader.view(ReadClass::Fresh, deadline).await?;
     let before_ms = group.stored(prepare::number(&*view, meta::STAMP))?;
     drop(view);
+    if call.reset {
+        // After the clocks were corrected, the last comparison still has the wrong time.
+        group.consensus.refresh_clock().await;
+    }
     let skew_ms = group.consensus.clock_skew_ms();
     if call.reset {
         if let Some(skew_ms) = skew_ms.filter(|skew_ms| *skew_ms > MAX_SKEW_MS) {
             let why = format!(
                 "the leader's clock is {} s from those of a majority; correct the clocks, and \
-                     retry after 15 s",
+                 retry",
                 skew_ms / 1_000
             );
             return Err(Box::new(Problem::new(

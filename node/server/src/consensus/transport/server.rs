@@ -40,6 +40,7 @@ use super::{
 use crate::{
     consensus::{
         Raft, Timing,
+        clock::AgreedClock,
         failover::Failover,
         members::identity::Admission,
         snapshot::receive::Receiver,
@@ -65,6 +66,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone)]
 pub(crate) struct Server {
     pub(crate) env: Env,
+    pub(crate) clock: Arc<AgreedClock>,
     pub(crate) raft: Raft,
     pub(crate) links: Arc<Links>,
     pub(crate) space: Space,
@@ -311,7 +313,7 @@ impl Server {
                     .map_err(RaftError::Fatal)
             }
             Request::Fence => return Ok(self.fence().await),
-            Request::Clock => return Ok(Response::Clock(self.env.clock.wall_ms())),
+            Request::Clock => return Ok(Response::Clock(self.clock.own_ms())),
         };
         Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
     }
