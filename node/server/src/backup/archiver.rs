@@ -29,6 +29,9 @@ pub(super) struct Cursor {
     uploaded: Option<u64>,
     /// Whether the head in memory is known to be the store's. Any failure clears this.
     pub verified: bool,
+    /// The store's clock record, once this term has read it. A failed upload can arrive after a
+    /// later one, so from then on the record in memory is the authority.
+    stored_clock: Option<ClockRecord>,
     refusal: Option<(Refusal, Mono)>,
     /// When an idle group next writes its head.
     heartbeat_at: Mono,
@@ -103,7 +106,10 @@ impl Leader {
             state.caught_up_ms = head.end().map_or(state.caught_up_ms, Point::time_ms);
         }
         state.drill = state.drill.take().or(head.drill.clone());
-        (state.catalog.head, state.catalog.clock) = (head, clock);
+        state.catalog.head = head;
+        if cursor.stored_clock.replace(clock.clone()).is_none() {
+            state.catalog.clock = clock;
+        }
         Ok(())
     }
 
@@ -154,7 +160,7 @@ impl Leader {
             (head, clock)
         };
         // No head may cover a time before the archive knows that it is ambiguous.
-        self.save_clock(&timeline, &clock).await?;
+        self.save_clock(cursor, &timeline, &clock).await?;
         archive
             .upload(&timeline, HEAD, format::encode(&head)?)
             .await?;
@@ -165,17 +171,23 @@ impl Leader {
             && let Some(store_ms) = timeline.modified_ms(HEAD).await?
         {
             clock.settle(&end, store_ms);
-            self.save_clock(&timeline, &clock).await?;
+            self.save_clock(cursor, &timeline, &clock).await?;
         }
         Ok(())
     }
 
-    async fn save_clock(&self, timeline: &Folder, clock: &ClockRecord) -> Result<()> {
-        if self.state.lock().catalog.clock != *clock {
+    async fn save_clock(
+        &self,
+        cursor: &mut Cursor,
+        timeline: &Folder,
+        clock: &ClockRecord,
+    ) -> Result<()> {
+        if cursor.stored_clock.as_ref() != Some(clock) {
             let encoded = format::encode(clock)?;
             self.archive.upload(timeline, CLOCK, encoded).await?;
-            self.state.lock().catalog.clock = clock.clone();
+            cursor.stored_clock = Some(clock.clone());
         }
+        self.state.lock().catalog.clock = clock.clone();
         Ok(())
     }
 }

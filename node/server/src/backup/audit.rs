@@ -4,7 +4,7 @@ use anyhow::Result;
 use flower_api::backup::Drill;
 
 use super::{
-    catalog::{Catalog, Document},
+    catalog::{Catalog, Document, read_clock},
     format::{HEAD, MANIFESTS, ORIGIN, PARTS},
     leader::Leader,
     store::Folder,
@@ -30,7 +30,9 @@ impl Leader {
         let origin = Document::read(&group, ORIGIN).await?.found();
         let head_ms = timeline.modified_ms(HEAD).await?;
         let mut intact = origin == self.origin()? && head_ms.is_some();
-        if !intact {
+        // The head is rewritten regularly, but the clock record only when it changes.
+        let clock = self.state.lock().catalog.clock.clone();
+        if !intact || (clock.has_periods() && read_clock(&timeline).await? != clock) {
             self.cursor.lock().await.verified = false;
         }
         let newest = {

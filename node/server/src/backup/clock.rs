@@ -155,6 +155,10 @@ impl ClockRecord {
             .retain(|period| period.end.is_none_or(|end| end.index >= index));
     }
 
+    pub fn has_periods(&self) -> bool {
+        !self.periods.is_empty()
+    }
+
     pub fn warnings(&self) -> Vec<String> {
         let lasting = |period: &&Period| period.contains(period.from_ms);
         let periods = self.periods.iter().filter(lasting);
