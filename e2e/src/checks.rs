@@ -169,6 +169,10 @@ pub fn searches(seed: u32) -> Vec<Check> {
             format!("{nice} {SIMULATE} --seed {seed} --budget 1800"),
         ),
         Check::new(
+            "injected_bugs",
+            format!("{nice} {TEST} --test it campaign::feature_checkers -- --ignored"),
+        ),
+        Check::new(
             "moves",
             format!("JOB_FIRST_SEED={seed} JOB_SEEDS=25 {nice} {TEST} --test it jobs::tenants::"),
         ),

@@ -1,9 +1,13 @@
 //! One simulation run from start to verdict: the cluster forms, clients run while faults are
 //! injected, the faults are healed, and all invariants are checked. A campaign runs many seeds.
 
+mod phases;
+
 use std::{
-    collections::BTreeMap,
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet},
     panic::{AssertUnwindSafe, catch_unwind},
+    rc::Rc,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -11,6 +15,7 @@ use std::{
     time::Duration,
 };
 
+use flower_api::{Revision, backup::BackupStatus};
 use flower_engine::View;
 use flower_load::{
     history::{History, Op, Outcome},
@@ -21,34 +26,40 @@ use flower_store::{
     Disk,
     sabotage::{self, Break},
 };
+use object_store::memory::InMemory;
 use rand::rngs::StdRng;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::{
-    APP,
-    check::{self, observer::Observer},
+    bucket::{Bucket, Service},
+    bug::Bug,
+    bundle,
+    check::{self, observer::Observer, restores::ArchiveCopy, rows::Rows},
+    clocks::true_ms,
     cluster::Cluster,
     entropy,
     fault::Fault,
     faults::Faults,
+    features::{Event, Features},
     kube::Kube,
     kubelet,
     node::Exit,
     operator::host,
     plan::{NODES_MAX, Plan},
     stale::{Current, Stale},
+    users::{self, Users},
     watch,
     whole::{is_purged, is_same, is_whole},
     world::{Shape, World},
 };
 
 /// Deadline for forming a cluster without faults.
-const FORMS: Duration = Duration::from_secs(60);
+const FORM_TIMEOUT: Duration = Duration::from_secs(60);
 /// Deadline for converging after the faults.
 pub const HEALS: Duration = Duration::from_secs(120);
 /// Deadline for the clients' last calls.
-const DRAINS: Duration = Duration::from_secs(60);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Steps between turns of the simulated kubelet.
 const KUBELET_EVERY: u64 = 20;
 
@@ -106,8 +117,15 @@ pub struct Verdict {
 /// Runs one simulation. A process must run only one, because process-wide state in libraries would
 /// make a second run diverge from its seed.
 pub fn run(settings: Settings) -> Verdict {
+    run_with(settings, settings.broken.map(Bug::Core))
+}
+
+/// Like [`run`], with any injected bug in place of that of the settings.
+pub fn run_with(settings: Settings, bug: Option<Bug>) -> Verdict {
     entropy::with_seed(settings.seed, || {
-        sabotage::set(settings.broken);
+        if let Some(bug) = bug {
+            bug.inject();
+        }
         sabotage::take_reached();
         let plan = Plan::from_seed(settings.seed, settings.seconds);
         let mut driver = Driver::new(plan);
@@ -115,16 +133,21 @@ pub fn run(settings: Settings) -> Verdict {
             driver.world.audit.trace();
         }
         let _logs = watch::logs(&driver.world.audit, settings.log);
-        let ended = catch_unwind(AssertUnwindSafe(|| driver.live()));
+        let ended = catch_unwind(AssertUnwindSafe(|| driver.run()));
         let failure = match ended {
             Ok(ended) => ended.err(),
-            Err(_) => Some(format!("a panic: {}", watch::last_panic())),
+            Err(_) => Some(format!("panic: {}", watch::last_panic())),
         };
         let verdict = driver.verdict(failure);
         // A simulation that panicked may panic again when it is dropped.
         let _ = catch_unwind(AssertUnwindSafe(move || drop(driver)));
         verdict
     })
+}
+
+enum Step {
+    Fault(Fault),
+    Event(Event),
 }
 
 struct Driver {
@@ -138,10 +161,24 @@ struct Driver {
     rng: StdRng,
     steps: u64,
     stale: Stale,
+    features: Features,
+    users: Users,
+    bucket: Bucket,
+    copies: Vec<ArchiveCopy>,
+    /// The backup statuses that leaders have reported.
+    statuses: Rc<RefCell<Vec<BackupStatus>>>,
+    /// Some of the revisions at which log entries ended.
+    revisions: BTreeSet<Revision>,
+    /// The true time at which the faults began.
+    began_ms: u64,
 }
 
 impl Driver {
-    fn new(plan: Plan) -> Self {
+    fn new(mut plan: Plan) -> Self {
+        let features = Features::of(&plan);
+        if features.outvoted {
+            plan.faults.clear();
+        }
         let mut world = World::new(&Shape {
             seed: plan.seed,
             hosts: (0..NODES_MAX).map(host).collect(),
@@ -152,12 +189,16 @@ impl Driver {
         for ordinal in 0..NODES_MAX {
             world.crash(&host(ordinal), false);
         }
+        world.configure(features.backup.map(|backup| backup.settings()));
+        let rng = world.seeds.child("store").rng();
+        let bucket = Bucket::new(InMemory::new(), rng, Service::HEALTHY);
+        bucket.install();
         let kube = Kube::default();
         {
             let mut objects = kube.objects();
             objects.replicas = plan.replicas;
             objects.generation = 1;
-            objects.bundle = APP.into();
+            objects.bundle = bundle::first();
             objects.set_replicas = Some(plan.replicas);
         }
         world.spawn_operator(&kube);
@@ -169,11 +210,12 @@ impl Driver {
             serial: Arc::new(AtomicU64::new(0)),
             stop: Arc::new(AtomicBool::new(false)),
         };
-        let mut others = vec!["op".to_owned()];
+        let mut others = vec!["op".to_owned(), users::HOST.to_owned()];
         others.extend((0..plan.workload.clients).map(client));
         others.extend((0..plan.workload.watchers).map(watcher));
         let rng = world.seeds.child("faults").rng();
-        let faults = Faults::new(rng, plan.latency_ms, plan.disk_bytes, others);
+        let mut faults = Faults::new(rng, plan.latency_ms, plan.disk_bytes, others);
+        faults.clocks.outvoted = features.outvoted;
         Self {
             rng: world.seeds.child("driver").rng(),
             plan,
@@ -185,12 +227,19 @@ impl Driver {
             faults,
             steps: 0,
             stale: Stale::default(),
+            features,
+            users: Users::default(),
+            bucket,
+            copies: Vec::new(),
+            statuses: Rc::default(),
+            revisions: BTreeSet::new(),
+            began_ms: 0,
         }
     }
 
     /// Runs all phases.
-    fn live(&mut self) -> Result<(), String> {
-        self.until("the cluster is formed", FORMS, |driver| {
+    fn run(&mut self) -> Result<(), String> {
+        self.until("the cluster is formed", FORM_TIMEOUT, |driver| {
             is_whole(&driver.world, &driver.kube)
         })?;
         for number in 0..self.plan.workload.clients {
@@ -208,16 +257,18 @@ impl Driver {
             });
         }
         self.spawn_watchers();
+        self.spawn_users();
         let accounts = self.plan.workload.accounts as usize;
-        self.until("accounts are open", FORMS, |driver| {
+        self.until("accounts are open", FORM_TIMEOUT, |driver| {
             let ops = driver.clients.history.ops();
             let open = |op: &&Op| op.client == 0 && op.ended.is_some();
             ops.iter().filter(open).count() == accounts
         })?;
-        self.suffer()?;
+        self.inject_faults()?;
         self.faults.heal(&mut self.world, &self.kube);
+        self.bucket.set_service(Service::HEALTHY);
         self.recover()?;
-        self.judge()
+        self.check()
     }
 
     fn spawn_watchers(&mut self) {
@@ -234,23 +285,35 @@ impl Driver {
     }
 
     /// Injects each fault at its planned time.
-    fn suffer(&mut self) -> Result<(), String> {
+    fn inject_faults(&mut self) -> Result<(), String> {
         let begin = self.world.elapsed();
-        for (at, fault) in self.plan.faults.clone() {
-            self.go_on(begin + Duration::from_millis(at))?;
-            if fault == Fault::StaleCall {
-                self.stale_call();
-            } else {
-                self.faults.begin(&mut self.world, &self.kube, &fault);
+        self.began_ms = true_ms();
+        let faults = self.plan.faults.iter();
+        let mut steps: Vec<_> = faults
+            .map(|(at, fault)| (*at, Step::Fault(fault.clone())))
+            .collect();
+        steps.extend(
+            self.features
+                .events
+                .iter()
+                .map(|(at, event)| (*at, Step::Event(*event))),
+        );
+        steps.sort_by_key(|(at, _)| *at);
+        for (at, step) in steps {
+            self.advance_to(begin + Duration::from_millis(at))?;
+            match step {
+                Step::Fault(Fault::StaleCall) => self.stale_call(),
+                Step::Fault(fault) => self.faults.begin(&mut self.world, &self.kube, &fault),
+                Step::Event(event) => self.begin_event(event),
             }
         }
-        self.go_on(begin + Duration::from_millis(self.plan.ends_ms))
+        self.advance_to(begin + Duration::from_millis(self.plan.ends_ms))
     }
 
     /// Checks liveness: the cluster matches its spec and accepts writes within the deadline.
     fn recover(&mut self) -> Result<(), String> {
         let before = self.clients.history.ops().len();
-        self.until("the cluster is whole again", HEALS, |driver| {
+        self.until("the cluster matches its spec again", HEALS, |driver| {
             is_whole(&driver.world, &driver.kube)
         })?;
         self.until("a write is acknowledged", HEALS, |driver| {
@@ -259,21 +322,22 @@ impl Driver {
             ops.iter().skip(before).any(written)
         })?;
         self.clients.stop.store(true, Ordering::Relaxed);
-        self.until("clients end", DRAINS, |driver| {
+        self.correct_clocks()?;
+        self.await_archive()?;
+        self.users.stop();
+        self.until("clients end", DRAIN_TIMEOUT, |driver| {
             let ops = driver.clients.history.ops();
-            ops.iter().all(|op| op.ended.is_some())
+            ops.iter().all(|op| op.ended.is_some()) && driver.users.is_idle()
         })?;
         self.until("all nodes hold the same state", HEALS, |driver| {
             is_same(&driver.world) && is_whole(&driver.world, &driver.kube)
         })?;
-        self.until("logs are given up behind snapshots", HEALS, |driver| {
-            is_purged(&driver.world)
-        })?;
-        self.told_the_last()
+        self.until("logs are purged", HEALS, |driver| is_purged(&driver.world))?;
+        self.await_final_updates()
     }
 
     /// Checks that every watch receives the final state.
-    fn told_the_last(&mut self) -> Result<(), String> {
+    fn await_final_updates(&mut self) -> Result<(), String> {
         let hosts = self.clients.hosts.clone();
         let last = self.script("last", move |cluster| async move {
             let key = json!({ "key": watcher::KEY });
@@ -286,17 +350,18 @@ impl Driver {
             register: Some((part("serial"), part("version"))),
             lists: serde_json::from_value(last.1).ok(),
         };
-        self.until("every watch is told the last", HEALS, |driver| {
+        self.until("every watch has the final state", HEALS, |driver| {
             let current = driver.watched.current();
-            current.iter().all(|told| *told == last)
+            current.iter().all(|state| *state == last)
         })
     }
 
-    fn judge(&mut self) -> Result<(), String> {
+    fn check(&mut self) -> Result<(), String> {
         let hosts = self.clients.hosts.clone();
-        let traces = self.script("judge", move |cluster| async move {
+        let traces = self.script("final-read", move |cluster| async move {
             cluster.traces(&hosts).await
         })?;
+        let mut rows = Rows::default();
         for (name, live) in self.world.registry.running() {
             let Some(consensus) = live.consensus else {
                 continue;
@@ -304,12 +369,13 @@ impl Driver {
             let view = consensus.view();
             let recount = view.recount().map_err(|e| format!("{name}: {e}"))?;
             if recount.checksum != view.checksum() {
-                return Err(format!("{name}: the checksum is not that of its records"));
+                return Err(format!("{name}: the checksum does not match the records"));
             }
             let view: Arc<dyn View> = view;
             if let Some(wrong) = check::derived::judge(&view) {
                 return Err(format!("{name}: {wrong}"));
             }
+            rows = Rows::of(&view)?;
         }
         let ops = self.clients.history.ops();
         let ending = flower_load::check::Ending {
@@ -317,7 +383,8 @@ impl Driver {
             traces: &traces,
             each: MONEY,
         };
-        flower_load::check::judge(&ending).map_or(Ok(()), Err)
+        flower_load::check::judge(&ending).map_or(Ok(()), Err)?;
+        self.check_features(&rows)
     }
 
     /// Runs a script on its own host while the simulation continues.
@@ -327,22 +394,22 @@ impl Driver {
         work: impl FnOnce(Cluster) -> F,
     ) -> Result<T, String> {
         let done = Arc::new(Mutex::new(None));
-        let tell = done.clone();
+        let slot = done.clone();
         let work = work(Cluster::new(name, &self.world.audit));
         self.world.spawn(name, async move {
             let value = work.await;
-            *tell.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
+            *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(value);
         });
-        self.until("the last reads are answered", HEALS, |_| {
+        self.until("a script finishes", HEALS, |_| {
             done.lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .is_some()
         })?;
         let value = done.lock().unwrap_or_else(PoisonError::into_inner).take();
-        value.ok_or_else(|| "a script without a result".to_owned())
+        value.ok_or_else(|| "the script has no result".to_owned())
     }
 
-    fn go_on(&mut self, until: Duration) -> Result<(), String> {
+    fn advance_to(&mut self, until: Duration) -> Result<(), String> {
         while self.world.elapsed() < until {
             self.step()?;
         }
@@ -363,7 +430,7 @@ impl Driver {
             }
             if self.world.elapsed() >= end {
                 let seconds = limit.as_secs();
-                return Err(format!("not live: not within {seconds} s: {what}"));
+                return Err(format!("liveness: waited {seconds} s until {what}"));
             }
             self.step()?;
         }
@@ -372,13 +439,17 @@ impl Driver {
     fn step(&mut self) -> Result<(), String> {
         self.steps += 1;
         self.world.step()?;
+        self.bucket.deliver();
         self.faults.turn(&mut self.world, &self.kube);
         if self.steps.is_multiple_of(KUBELET_EVERY) {
+            let nodes = self.world.registry.running().into_iter();
+            let views = nodes.filter_map(|(_, live)| Some(live.consensus?.view()));
+            self.revisions.extend(views.map(|view| view.revision()));
             if let Some(why) = self.observer.look_at_ends(&self.world, &self.kube) {
                 return Err(why);
             }
             for (name, exit) in kubelet::turn(&mut self.world, &self.kube) {
-                self.ended(&name, &exit)?;
+                self.handle_exit(&name, &exit)?;
             }
         }
         if let Some(why) = self.observer.look(&self.world) {
@@ -392,7 +463,7 @@ impl Driver {
 
     /// Handles a process that exited on its own. Only a reported, injected disk failure excuses
     /// that.
-    fn ended(&mut self, name: &str, exit: &Exit) -> Result<(), String> {
+    fn handle_exit(&mut self, name: &str, exit: &Exit) -> Result<(), String> {
         let Exit::Fatal(why) = exit else {
             return Ok(());
         };
@@ -402,7 +473,7 @@ impl Driver {
         match DISK_ERRORS.iter().any(|error| why.contains(error)) {
             true if full => sabotage::reach("ended by a full disk"),
             true if bad => sabotage::reach("ended by a bad disk"),
-            _ => return Err(format!("{name} ended by itself: {why}")),
+            _ => return Err(format!("{name} exited unexpectedly: {why}")),
         }
         Ok(())
     }
@@ -443,6 +514,7 @@ impl Driver {
         let (mut plan, mut events) = (Vec::new(), Vec::new());
         if failure.is_some() {
             plan.extend(self.plan.to_string().lines().map(ToOwned::to_owned));
+            plan.push(format!("  {:?}", self.features));
             events = self.world.audit.last(60);
         }
         Verdict {

@@ -24,9 +24,9 @@ use crate::{
 };
 
 /// Delay between attempts.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// Timeout for one attempt.
-const CALL_LIMIT: Duration = Duration::from_secs(12);
+const CALL_TIMEOUT: Duration = Duration::from_secs(12);
 
 /// A host's admin endpoint.
 pub fn endpoint(host: &str) -> Endpoint {
@@ -83,7 +83,7 @@ impl Cluster {
         loop {
             match self.admin.report(&endpoint(host)).await {
                 Ok(report) if fits(&report) => return report,
-                _ => tokio::time::sleep(AGAIN).await,
+                _ => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
     }
@@ -100,7 +100,7 @@ impl Cluster {
                     return (host.clone(), report);
                 }
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 
@@ -147,7 +147,7 @@ impl Cluster {
 
     /// Adds a learner.
     pub async fn add(&self, hosts: &[String], host: &str, member: MemberId) {
-        self.insist(hosts, async |leader: &str, fence: Fence| {
+        self.retry_on_leader(hosts, async |leader: &str, fence: Fence| {
             let address = peer(host);
             let call = AddLearner {
                 fence,
@@ -161,7 +161,7 @@ impl Cluster {
 
     /// Promotes a learner to voter.
     pub async fn promote(&self, hosts: &[String], member: MemberId) {
-        self.insist(hosts, async |leader: &str, fence: Fence| {
+        self.retry_on_leader(hosts, async |leader: &str, fence: Fence| {
             let call = OfMember { fence, member };
             self.admin.promote(&endpoint(leader), &call).await
         })
@@ -170,14 +170,14 @@ impl Cluster {
 
     /// Removes a member.
     pub async fn remove(&self, hosts: &[String], member: MemberId) {
-        self.insist(hosts, async |leader: &str, fence: Fence| {
+        self.retry_on_leader(hosts, async |leader: &str, fence: Fence| {
             let call = OfMember { fence, member };
             self.admin.remove(&endpoint(leader), &call).await
         })
         .await;
     }
 
-    async fn insist<T>(
+    async fn retry_on_leader<T>(
         &self,
         hosts: &[String],
         call: impl AsyncFn(&str, Fence) -> Result<T, AdminError>,
@@ -186,7 +186,7 @@ impl Cluster {
             let (leader, report) = self.leader(hosts).await;
             match call(&leader, fence(&report)).await {
                 Ok(done) => return done,
-                Err(_) => tokio::time::sleep(AGAIN).await,
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
     }
@@ -207,10 +207,10 @@ impl Cluster {
             path,
             &headers,
             args.to_string(),
-            CALL_LIMIT,
+            CALL_TIMEOUT,
         );
         match sent.await {
-            Ok(answer) => Ended::of(&answer),
+            Ok(response) => Ended::of(&response),
             Err(why) => Ended::None(why),
         }
     }
@@ -274,7 +274,7 @@ impl Target for Cluster {
                 &format!("/v1/p/{}/watch", self.partition),
                 headers,
                 body,
-                CALL_LIMIT,
+                CALL_TIMEOUT,
             )
             .await
     }

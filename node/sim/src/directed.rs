@@ -15,7 +15,7 @@ type Scenario = fn(u64) -> Result<(), String>;
 /// The directed scenario for an injected bug, if there is one.
 fn scenario(broken: Break) -> Option<Scenario> {
     match broken {
-        Break::WipedNodeVotes => Some(a_wiped_name_is_asked_for_its_vote),
+        Break::WipedNodeVotes => Some(a_wiped_node_is_asked_for_its_vote),
         Break::CheckpointAheadOfLog => Some(a_leader_loses_power_with_a_slow_log),
         _ => None,
     }
@@ -40,7 +40,7 @@ pub fn play(made_for: Break, seed: u64, broken: bool) -> Option<Result<(), Strin
 
 /// A write is on two of three members. One of them loses its volume and the other is down. The
 /// third must not be elected with the vote of the wiped node.
-fn a_wiped_name_is_asked_for_its_vote(seed: u64) -> Result<(), String> {
+fn a_wiped_node_is_asked_for_its_vote(seed: u64) -> Result<(), String> {
     let mut stage = Stage::new(seed);
     stage.write(&hosts(), 1..=10);
     stage.world.same_state(&hosts());
@@ -60,7 +60,7 @@ fn a_wiped_name_is_asked_for_its_vote(seed: u64) -> Result<(), String> {
     })?;
     if elected {
         return Err(format!(
-            "{behind} leads without ten acknowledged writes, by the vote of a name without its data"
+            "{behind} leads without ten acknowledged writes, elected by a node that lost its data"
         ));
     }
     stage.world.start(&leader);

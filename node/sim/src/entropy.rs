@@ -103,12 +103,12 @@ pub unsafe extern "C" fn clock_gettime(
             libc::CLOCK_REALTIME | libc::CLOCK_MONOTONIC | libc::CLOCK_REALTIME_COARSE
         )
     {
-        let told = libc::timespec {
+        let sample = libc::timespec {
             tv_sec: (BEGINNING_S + elapsed.as_secs()) as libc::time_t,
             tv_nsec: elapsed.subsec_nanos().into(),
         };
         // SAFETY: the caller guarantees that `time` points to a `timespec`.
-        unsafe { time.write(told) };
+        unsafe { time.write(sample) };
         return 0;
     }
     // SAFETY: the caller's arguments are forwarded unchanged.
@@ -122,16 +122,16 @@ mod tests {
     use super::*;
 
     /// Samples the standard library's hasher and clock.
-    fn told() -> (Vec<u32>, SystemTime) {
+    fn sample() -> (Vec<u32>, SystemTime) {
         let set: HashSet<u32> = (0..100).collect();
         (set.into_iter().collect(), SystemTime::now())
     }
 
     #[test]
     fn the_seed_determines_system_time_and_randomness() {
-        let (order, time) = with_seed(1, told);
-        assert_eq!((order.clone(), time), with_seed(1, told));
-        assert_ne!(order, with_seed(2, told).0);
+        let (order, time) = with_seed(1, sample);
+        assert_eq!((order.clone(), time), with_seed(1, sample));
+        assert_ne!(order, with_seed(2, sample).0);
         assert_eq!(
             time.duration_since(SystemTime::UNIX_EPOCH).unwrap(),
             Duration::from_secs(BEGINNING_S)

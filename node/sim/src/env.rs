@@ -13,6 +13,7 @@ use std::{
     time::Duration,
 };
 
+use flower_server::config::ServeSettings;
 use flower_server::env::{
     ByteStream, Clock, Env, Fut, LaneId, Listener, Mono, Net, NoProbe, SeedTree, Tasks,
 };
@@ -37,6 +38,7 @@ struct Settings {
     /// Hosts that refuse connections from this one.
     refusing: Mutex<std::collections::BTreeSet<String>>,
     resets: AtomicU64,
+    serve: Mutex<ServeSettings>,
 }
 
 #[derive(Clone, Copy)]
@@ -56,6 +58,10 @@ impl Drift {
 }
 
 impl Controls {
+    /// The settings that the host's next process starts from.
+    pub(crate) fn serve(&self) -> std::sync::MutexGuard<'_, ServeSettings> {
+        self.0.serve.lock().unwrap_or_else(PoisonError::into_inner)
+    }
     /// Makes `host` refuse or accept new connections from this host.
     pub fn set_refused_by(&self, host: &str, refused: bool) {
         let mut hosts = self

@@ -12,6 +12,7 @@ use rand::{Rng, RngCore, rngs::StdRng};
 
 use crate::{
     bundle::bundle,
+    clocks::{Clocks, Jump, true_ms},
     fault::{Fault, Whom},
     kube::Kube,
     kubelet,
@@ -50,13 +51,14 @@ pub struct Faults {
     /// downtime.
     cutting: BTreeMap<String, (Duration, u64)>,
     /// The leader will lose power when this host starts.
-    ambush: Option<String>,
+    crash_leader_on_start: Option<String>,
     /// A pending power loss on all hosts, triggered by an election in a later term, with its
     /// downtime.
-    usurp: Option<(Option<u64>, u64)>,
+    blackout_on_election: Option<(Option<u64>, u64)>,
     /// A pending power loss for the next snapshot's sender (if true) or receiver, with its
     /// downtime.
-    image: Option<(bool, u64)>,
+    cut_snapshot: Option<(bool, u64)>,
+    pub(crate) clocks: Clocks,
 }
 
 impl Faults {
@@ -70,13 +72,14 @@ impl Faults {
             count: 0,
             bad_disks: BTreeSet::new(),
             cutting: BTreeMap::new(),
-            ambush: None,
-            usurp: None,
-            image: None,
+            crash_leader_on_start: None,
+            blackout_on_election: None,
+            cut_snapshot: None,
+            clocks: Clocks::default(),
         }
     }
 
-    fn later(&mut self, world: &World, ms: u64, undo: Undo) {
+    fn heal_after(&mut self, world: &World, ms: u64, undo: Undo) {
         self.count += 1;
         let at = world.elapsed() + Duration::from_millis(ms);
         self.undo.insert((at, self.count), undo);
@@ -92,25 +95,25 @@ impl Faults {
             self.end(world, undo);
         }
         self.cut_power(world, kube);
-        if let Some(name) = &self.ambush
+        if let Some(name) = &self.crash_leader_on_start
             && world.registry.live(name).is_some()
         {
-            self.ambush = None;
+            self.crash_leader_on_start = None;
             if let Some(leader) = world.leader() {
                 self.crash(world, kube, &leader, true, 3_000);
                 self.end_cuts(world);
             }
         }
-        if let Some((before, ms)) = self.usurp
+        if let Some((before, ms)) = self.blackout_on_election
             && world.term() > before
         {
-            self.usurp = None;
+            self.blackout_on_election = None;
             self.blackout(world, kube, ms);
         }
-        if let Some((is_sender, ms)) = self.image
+        if let Some((is_sender, ms)) = self.cut_snapshot
             && let Some((sender, receiver)) = world.image()
         {
-            self.image = None;
+            self.cut_snapshot = None;
             let name = if is_sender { sender } else { receiver };
             self.crash(world, kube, &name, true, ms);
         }
@@ -160,7 +163,11 @@ impl Faults {
         for undo in std::mem::take(&mut self.undo).into_values() {
             self.end(world, undo);
         }
-        (self.ambush, self.usurp, self.image) = (None, None, None);
+        (
+            self.crash_leader_on_start,
+            self.blackout_on_election,
+            self.cut_snapshot,
+        ) = (None, None, None);
         self.cutting.clear();
         let now = world.elapsed();
         for pod in kube.objects().pods.values_mut() {
@@ -189,10 +196,10 @@ impl Faults {
 
     fn cut(&mut self, world: &World, ways: Vec<Way>, ms: u64) {
         self.network.cut(world, &ways);
-        self.later(world, ms, Undo::Cuts(ways));
+        self.heal_after(world, ms, Undo::Cuts(ways));
     }
 
-    fn whom(&mut self, world: &World, whom: Whom) -> Option<String> {
+    fn target(&mut self, world: &World, whom: Whom) -> Option<String> {
         let running: Vec<String> = world
             .registry
             .running()
@@ -229,7 +236,7 @@ impl Faults {
     /// Injects a fault. It is skipped if it has no target or would lose data permanently.
     pub fn begin(&mut self, world: &mut World, kube: &Kube, fault: &Fault) {
         let name = match fault.whom() {
-            Some(whom) => match self.whom(world, whom) {
+            Some(whom) => match self.target(world, whom) {
                 Some(name) => name,
                 None => return,
             },
@@ -239,7 +246,26 @@ impl Faults {
         self.network(world, fault, &name);
         self.disk(world, fault, &name);
         self.process(world, kube, fault, &name);
-        self.wishes(world, kube, fault);
+        self.administer(world, kube, fault);
+    }
+
+    /// Sets wall clocks. The jump is skipped if it has no target.
+    pub(crate) fn jump(&mut self, world: &World, jump: Jump) {
+        let hosts = match jump.whom {
+            Some(whom) => Vec::from_iter(self.target(world, whom)),
+            None => world.places.keys().cloned().collect(),
+        };
+        for name in hosts {
+            self.set_wall(world, &name, jump.offset_ms);
+        }
+    }
+
+    fn set_wall(&mut self, world: &World, name: &str, offset_ms: i64) {
+        world.places[name].controls.set_wall(offset_ms);
+        self.clocks.offsets.push((true_ms(), offset_ms));
+        if offset_ms != 0 {
+            sabotage::reach("clock jumped");
+        }
     }
 
     fn network(&mut self, world: &mut World, fault: &Fault, name: &str) {
@@ -274,17 +300,17 @@ impl Faults {
                 world
                     .net()
                     .set_max_message_latency(Duration::from_millis(*latency_ms));
-                self.later(world, *ms, Undo::Latency);
+                self.heal_after(world, *ms, Undo::Latency);
             }
             Fault::Loss { of_10_000, ms } => {
                 world.set_loss(*of_10_000);
-                self.later(world, *ms, Undo::Loss);
+                self.heal_after(world, *ms, Undo::Loss);
             }
             Fault::Pause { ms, .. } if !self.network.is_held(name) => {
                 self.network.hold(world, name);
                 let until = world.elapsed() + Duration::from_millis(*ms);
                 world.places[name].controls.stall_until(until);
-                self.later(world, *ms, Undo::Hold(name.to_owned()));
+                self.heal_after(world, *ms, Undo::Hold(name.to_owned()));
             }
             _ => {}
         }
@@ -294,27 +320,30 @@ impl Faults {
         match fault {
             Fault::SlowDisk { by_ms, ms, .. } => {
                 world.places[name].controls.set_slow(*by_ms);
-                self.later(world, *ms, Undo::Slow(name.to_owned()));
+                self.heal_after(world, *ms, Undo::Slow(name.to_owned()));
             }
             Fault::SlowLog { by_ms, ms, .. } => {
                 world.places[name].controls.set_slow_log(*by_ms);
-                self.later(world, *ms, Undo::SlowLog(name.to_owned()));
+                self.heal_after(world, *ms, Undo::SlowLog(name.to_owned()));
             }
-            Fault::Drift { permille, .. } => world.places[name].controls.set_drift(*permille),
+            Fault::Drift { permille, .. } => {
+                self.clocks.drifted = true;
+                world.places[name].controls.set_drift(*permille);
+            }
             Fault::FullDisk { ms, .. } => {
                 let disk = &world.places[name].disk;
                 // Below the reserve, with a little room for writes in flight.
                 let room = self.rng.random_range(0..=1_u64) << 20;
                 disk.set_capacity(disk.used() + room);
                 self.bad_disks.insert(name.to_owned());
-                self.later(world, *ms, Undo::Capacity(name.to_owned()));
+                self.heal_after(world, *ms, Undo::Capacity(name.to_owned()));
             }
             Fault::BadDisk { .. } => {
                 let after = self.rng.random_range(0..40);
                 world.places[name].disk.fail_after(after, DiskFault::Eio);
                 self.bad_disks.insert(name.to_owned());
             }
-            Fault::Clock { by_ms, .. } => world.places[name].controls.set_wall(*by_ms),
+            Fault::Clock { by_ms, .. } => self.set_wall(world, name, *by_ms),
             _ => {}
         }
     }
@@ -333,8 +362,8 @@ impl Faults {
             }
             Fault::Crash { power, ms, .. } => self.crash(world, kube, name, *power, *ms),
             Fault::Blackout { ms } => self.blackout(world, kube, *ms),
-            Fault::Usurp { ms } => self.usurp = Some((world.term(), *ms)),
-            Fault::CutImage { sender, ms } => self.image = Some((*sender, *ms)),
+            Fault::Usurp { ms } => self.blackout_on_election = Some((world.term(), *ms)),
+            Fault::CutImage { sender, ms } => self.cut_snapshot = Some((*sender, *ms)),
             Fault::Restart { .. } => {
                 if let Some(live) = world.registry.live(name) {
                     live.stop();
@@ -347,7 +376,7 @@ impl Faults {
                 world.wipe(name);
                 sabotage::reach("volume wiped");
                 if *then_leader && world.leader().as_deref() != Some(name) {
-                    self.ambush = Some(name.to_owned());
+                    self.crash_leader_on_start = Some(name.to_owned());
                 }
             }
             Fault::Rot { .. } if may_lose(world, name) => {
@@ -369,7 +398,7 @@ impl Faults {
     }
 
     /// Applies administrative actions, such as spec changes.
-    fn wishes(&mut self, world: &mut World, kube: &Kube, fault: &Fault) {
+    fn administer(&mut self, world: &mut World, kube: &Kube, fault: &Fault) {
         let mut objects = kube.objects();
         match fault {
             Fault::Scale { replicas } => {

@@ -6,10 +6,9 @@ use std::{
     fmt::Write as _,
 };
 
-use flower_store::sabotage::Break;
 use serde::{Deserialize, Serialize};
 
-use crate::{campaign::Verdict, seeds::MUST_REACH};
+use crate::{bug::Bug, campaign::Verdict, seeds::MUST_REACH};
 
 /// The totals of a campaign.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -89,7 +88,7 @@ pub struct Noticed {
     pub seed: Option<u64>,
     /// The failure message.
     pub said: String,
-    /// All seeds up to that one pass without the bug.
+    /// That seed passes without the bug.
     pub good_without: bool,
 }
 
@@ -139,7 +138,7 @@ fn grouped(number: u64) -> String {
 }
 
 /// The display name of a counter in `Total::reached`.
-fn label(state: &str) -> &str {
+pub fn label(state: &str) -> &str {
     match state {
         "ended by a bad disk" => "exit after a disk error",
         "ended by a full disk" => "exit on a full disk",
@@ -151,25 +150,6 @@ fn label(state: &str) -> &str {
         "volume without room" => "volume full",
         "watch told" => "watch update sent",
         other => other,
-    }
-}
-
-fn description(bug: Break) -> &'static str {
-    match bug {
-        Break::LeaderRestore => "A restarted leader resumes its old term",
-        Break::NoFlush => "Log flushes are not durable",
-        Break::VoteAfterLog => "A vote is sent before it is durable",
-        Break::FenceBeforeCommit => "A fresh read skips the quorum check",
-        Break::PurgePastCheckpoint => "The log is purged beyond the checkpoint",
-        Break::CheckpointAheadOfLog => "A checkpoint does not wait for the log flush",
-        Break::ReceiptOutsidePatch => "A receipt is not written atomically with its mutation",
-        Break::MemberIdReused => "An empty volume reuses the previous member id",
-        Break::WrongMemberAccepted => "A peer request addressed to another member is accepted",
-        Break::StaleAdminCall => "An admin request for an old configuration is accepted",
-        Break::CertificateForgetsRange => "Conflict detection ignores range reads",
-        Break::ReaderRecordNotWritten => "A cell's reverse dependencies are not written",
-        Break::WatchSkips => "Watches miss some writes",
-        Break::WipedNodeVotes => "A wiped node votes as the member it replaced",
     }
 }
 
@@ -203,8 +183,7 @@ pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
         out,
         "\n\
          `flower-sim --breaks --seeds {}` at commit {} injects one bug at a time and reports the \
-         first seed that detects it. The checkers' output is in \
-         [breaks.json](reliability/breaks.json).\n",
+         first seed that detects it.\n",
         breaks.seeds, breaks.commit
     );
     out.push_str(
@@ -218,8 +197,7 @@ pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
             (Some(seed), false) => format!("seed {seed}"),
         };
         let good = if one.good_without { "yes" } else { "**no**" };
-        let bug = Break::ALL.into_iter().find(|bug| bug.name() == one.name);
-        let text = bug.map_or("", description);
+        let text = Bug::named(&one.name).map_or("", Bug::description);
         let _ = writeln!(out, "| `{}` | {by} | {good} | {text} |", one.name);
     }
     let hit = |(doing, times): (&String, &u64)| match &**doing {
@@ -245,7 +223,7 @@ pub fn section(total: &Total, breaks: &Breaks, cuts: &Cuts) -> String {
 }
 
 /// The marker before the generated part.
-pub const BEGIN: &str = "<!-- generated from docs/reliability/*.json: begin -->\n";
+pub const BEGIN: &str = "<!-- generated: begin -->\n";
 /// The marker after the generated part.
 pub const END: &str = "<!-- generated: end -->\n";
 

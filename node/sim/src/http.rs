@@ -27,7 +27,7 @@ use crate::{
 #[derive(Clone)]
 pub struct Http {
     client: Client<Dialer, Full<Bytes>>,
-    token: Arc<str>,
+    token: Option<Arc<str>>,
 }
 
 impl Http {
@@ -47,7 +47,15 @@ impl Http {
             .build(dialer);
         Self {
             client,
-            token: token.into(),
+            token: Some(token.into()),
+        }
+    }
+
+    /// A client with the same connections that presents another token, or none.
+    pub(crate) fn with_token(&self, token: Option<&str>) -> Self {
+        Self {
+            client: self.client.clone(),
+            token: token.map(Into::into),
         }
     }
 
@@ -61,8 +69,10 @@ impl Http {
     ) -> Request<Full<Bytes>> {
         let mut request = Request::builder()
             .method(method)
-            .uri(format!("http://{authority}{path}"))
-            .header(header::AUTHORIZATION, format!("Bearer {}", self.token));
+            .uri(format!("http://{authority}{path}"));
+        if let Some(token) = &self.token {
+            request = request.header(header::AUTHORIZATION, format!("Bearer {token}"));
+        }
         for (name, value) in headers {
             request = request.header(*name, *value);
         }

@@ -33,16 +33,16 @@ pub fn turn(world: &mut World, kube: &Kube) -> Vec<(String, Exit)> {
         }
         let wanted = objects.set_replicas.unwrap_or(0) > ordinal;
         if objects.pods.contains_key(&ordinal) {
-            follow(world, &mut objects, ordinal, wanted);
+            reconcile_pod(world, &mut objects, ordinal, wanted);
         } else {
-            make(world, &mut objects, ordinal, wanted);
+            create_pod(world, &mut objects, ordinal, wanted);
         }
     }
     exits
 }
 
 /// Reconciles an existing pod, whose process is running or terminating.
-fn follow(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
+fn reconcile_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
     let name = host(ordinal);
     let now = world.elapsed();
     let up = world.places[&name].up;
@@ -78,7 +78,7 @@ fn follow(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted: bo
 
 /// Reconciles an ordinal without a pod: removes a deleted claim, and creates the claim and pod if
 /// they are desired.
-fn make(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
+fn create_pod(world: &mut World, objects: &mut Objects, ordinal: Ordinal, wanted: bool) {
     let name = host(ordinal);
     if objects
         .claims

@@ -10,9 +10,10 @@ use std::{
 
 use clap::{Parser, ValueEnum};
 use flower_sim::{
+    bug::Bug,
     campaign::{self, Settings, Verdict},
     directed,
-    figures::{Breaks, Noticed, Total},
+    figures::{Breaks, Noticed, Total, label},
     process, seeds,
     told::{self, commit, git},
 };
@@ -79,11 +80,13 @@ fn main() -> ExitCode {
         None => None,
     };
     if args.alone {
-        return alone(&args, broken);
+        return run_in_process(&args, broken);
     }
     let good = match (args.breaks, broken) {
-        (true, _) => all_breaks(&args),
-        (false, Some(broken)) => hunt(&args, broken).map(|noticed| noticed.seed.is_some()),
+        (true, _) => test_all_bugs(&args),
+        (false, Some(broken)) => {
+            find_detecting_seed(&args, broken).map(|noticed| noticed.seed.is_some())
+        }
         (false, None) => Ok(campaign(&args)),
     };
     match good {
@@ -97,12 +100,15 @@ fn main() -> ExitCode {
 }
 
 /// Runs one simulation in this process.
-fn alone(args: &Args, broken: Option<Break>) -> ExitCode {
+fn run_in_process(args: &Args, broken: Option<Bug>) -> ExitCode {
     let seed = first_seed(args);
-    let verdict = campaign::run(Settings {
-        trace: args.trace.is_some(),
-        ..settings(args, seed, broken)
-    });
+    let verdict = campaign::run_with(
+        Settings {
+            trace: args.trace.is_some(),
+            ..settings(args, seed, broken)
+        },
+        broken,
+    );
     if let Some(path) = &args.trace {
         let steps = verdict.trace.iter();
         let lines: Vec<_> = steps
@@ -116,10 +122,9 @@ fn alone(args: &Args, broken: Option<Break>) -> ExitCode {
     ExitCode::from(u8::from(verdict.failure.is_some()))
 }
 
-fn named(name: &str) -> Result<Break, String> {
-    let known = Break::ALL.into_iter().find(|one| one.name() == name);
-    known.ok_or_else(|| {
-        let names: Vec<_> = Break::ALL.into_iter().map(Break::name).collect();
+fn named(name: &str) -> Result<Bug, String> {
+    Bug::named(name).ok_or_else(|| {
+        let names: Vec<_> = Bug::all().map(Bug::name).collect();
         format!(
             "unknown injected bug '{name}'; expected one of {}",
             names.join(", ")
@@ -135,53 +140,63 @@ fn first_seed(args: &Args) -> u64 {
     })
 }
 
-/// Injects each bug in turn, and checks that the seeds up to the detecting one pass without it. A
+/// Injects each bug in turn, and checks that the detecting seed passes without it. A
 /// run without a verdict is an error, and must not count as a detection.
-fn all_breaks(args: &Args) -> io::Result<bool> {
+fn test_all_bugs(args: &Args) -> io::Result<bool> {
     let mut all = Breaks {
         commit: commit(),
         seeds: args.seeds.max(1),
         ..Breaks::default()
     };
     let mut known = BTreeMap::new();
-    for broken in Break::ALL {
-        let mut noticed = hunt(args, broken)?;
-        let upto = noticed.seed.unwrap_or(0);
-        noticed.good_without = upto > 0;
-        for seed in 1..=upto {
-            noticed.good_without &= if noticed.directed {
-                directed::play(broken, seed, false) == Some(Ok(()))
-            } else if let Some(good) = known.get(&seed) {
-                *good
-            } else {
-                let good = once(args, seed, None)?.failure.is_none();
-                known.insert(seed, good);
-                good
+    for broken in Bug::all() {
+        let mut noticed = find_detecting_seed(args, broken)?;
+        if let Some(seed) = noticed.seed {
+            noticed.good_without = match (scenario(broken), known.get(&seed)) {
+                (Some(bug), _) => directed::play(bug, seed, false) == Some(Ok(())),
+                (None, Some(good)) => *good,
+                (None, None) => {
+                    let good = run_seed(args, seed, None)?.failure.is_none();
+                    known.insert(seed, good);
+                    good
+                }
             };
         }
         all.breaks.push(noticed);
     }
-    keep(args, &all);
+    save_results(args, &all);
     if args.output == Output::Json {
         println!("{}", serde_json::to_string(&all).unwrap_or_default());
     }
     Ok(all.breaks.iter().all(|one| one.good_without))
 }
 
+/// The bug, if it has a directed scenario.
+fn scenario(bug: Bug) -> Option<Break> {
+    core(bug).filter(|bug| directed::is_made_for(*bug))
+}
+
+fn core(bug: Bug) -> Option<Break> {
+    match bug {
+        Bug::Core(bug) => Some(bug),
+        Bug::Feature(_) => None,
+    }
+}
+
 /// Runs seeds with one injected bug until one fails.
-fn hunt(args: &Args, broken: Break) -> io::Result<Noticed> {
+fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<Noticed> {
     let first = if args.breaks {
         1
     } else {
         args.seed.unwrap_or(1)
     };
     let last = first + args.seeds.max(1) - 1;
-    let directed = directed::is_made_for(broken);
+    let directed = scenario(broken);
     let mut found = None;
-    for seed in first..=last {
+    for seed in (first..=last).filter(|seed| broken.may_show_in(*seed, args.seconds)) {
         let failure = match directed {
-            true => directed::play(broken, seed, true).and_then(Result::err),
-            false => once(args, seed, Some(broken))?.failure,
+            Some(bug) => directed::play(bug, seed, true).and_then(Result::err),
+            None => run_seed(args, seed, Some(broken))?.failure,
         };
         if let Some(failure) = failure {
             found = Some((seed, failure));
@@ -198,7 +213,7 @@ fn hunt(args: &Args, broken: Break) -> io::Result<Noticed> {
     let (seed, said) = found.unzip();
     Ok(Noticed {
         name,
-        directed,
+        directed: directed.is_some(),
         seed,
         said: said.unwrap_or_default(),
         good_without: false,
@@ -206,7 +221,7 @@ fn hunt(args: &Args, broken: Break) -> io::Result<Noticed> {
 }
 
 /// Writes the results to the `--keep` file.
-fn keep(args: &Args, figures: &impl Serialize) {
+fn save_results(args: &Args, figures: &impl Serialize) {
     let Some(path) = &args.keep else { return };
     let mut json = serde_json::to_string_pretty(figures).unwrap_or_default();
     json.push('\n');
@@ -232,7 +247,7 @@ fn campaign(args: &Args) -> bool {
         if enough {
             break;
         }
-        let verdict = once(args, seed, None).unwrap_or_else(|error| Verdict {
+        let verdict = run_seed(args, seed, None).unwrap_or_else(|error| Verdict {
             seed,
             failure: Some(error.to_string()),
             ..Verdict::default()
@@ -246,7 +261,7 @@ fn campaign(args: &Args) -> bool {
         let missed = seeds::MUST_REACH.iter().filter(reached);
         total.missed = missed.map(|state| (*state).to_owned()).collect();
     }
-    keep(args, &total);
+    save_results(args, &total);
     let good = total.failed.is_empty() && total.missed.is_empty();
     match args.output {
         Output::Json => println!("{}", serde_json::to_string(&total).unwrap_or_default()),
@@ -263,7 +278,11 @@ fn campaign(args: &Args) -> bool {
                 total.read,
                 total.failed
             );
-            println!("reached: {:?}", total.reached);
+            let events = total
+                .reached
+                .iter()
+                .map(|(state, count)| (label(state), count));
+            println!("reached: {:?}", BTreeMap::from_iter(events));
             println!(
                 "smallest set of seeds with that coverage: {:?}",
                 total.reach_most()
@@ -283,21 +302,21 @@ fn campaign(args: &Args) -> bool {
 }
 
 /// Runs one simulation in a child process.
-fn once(args: &Args, seed: u64, broken: Option<Break>) -> io::Result<Verdict> {
+fn run_seed(args: &Args, seed: u64, broken: Option<Bug>) -> io::Result<Verdict> {
     let settings = settings(args, seed, broken);
     let program = std::env::current_exe()?;
-    if args.twice {
+    if args.twice && settings.broken.is_some() == broken.is_some() {
         process::run_twice(&program, &settings)
     } else {
-        process::run(&program, &settings)
+        process::run_with(&program, &settings, broken)
     }
 }
 
-fn settings(args: &Args, seed: u64, broken: Option<Break>) -> Settings {
+fn settings(args: &Args, seed: u64, broken: Option<Bug>) -> Settings {
     Settings {
         seed,
         seconds: args.seconds,
-        broken,
+        broken: broken.and_then(core),
         log: args.log,
         trace: false,
     }
@@ -311,7 +330,7 @@ fn report(args: &Args, verdict: &Verdict, elapsed: Duration) {
             "seed {}: {} ({:.0} simulated seconds, {} calls, {} written, {} unknown, {} read, \
              hash {}) at {:.0} s",
             verdict.seed,
-            verdict.failure.as_deref().unwrap_or("good"),
+            verdict.failure.as_deref().unwrap_or("passed"),
             verdict.world_ms as f64 / 1_000.0,
             verdict.calls,
             verdict.written,

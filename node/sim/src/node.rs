@@ -207,7 +207,7 @@ impl Program {
             Ok(()) => Exit::Stopped,
             Err(fatal) => Exit::Fatal(fatal.to_string()),
         };
-        self.audit.say(format!("{}: ended: {exit:?}", self.name));
+        self.audit.say(format!("{}: exited: {exit:?}", self.name));
         self.registry.set_exit(&self.name, exit);
         std::future::pending().await
     }
@@ -218,7 +218,7 @@ impl Program {
             running = Running::start(self.parts(env)?) => running?,
             fatal = tasks.fatal() => return Err(fatal),
         };
-        let (stop, mut asked) = mpsc::unbounded_channel();
+        let (stop, mut stop_requests) = mpsc::unbounded_channel();
         let live = Live {
             consensus: running.node().consensus().cloned(),
             service: running.service().cloned(),
@@ -229,10 +229,10 @@ impl Program {
         let member = live.member.map_or_else(|| "none".into(), |m| m.to_string());
         let broken = live.broken.as_deref().unwrap_or("");
         self.audit
-            .say(format!("{}: runs, member {member} {broken}", self.name));
+            .say(format!("{}: running, member {member} {broken}", self.name));
         self.registry.set_live(&self.name, live);
         tokio::select! {
-            _ = asked.recv() => {}
+            _ = stop_requests.recv() => {}
             fatal = tasks.fatal() => return Err(fatal),
         }
         tokio::select! {
@@ -286,7 +286,7 @@ impl Program {
                 // The default worker count. With fewer, mutations would never be prepared
                 // concurrently.
                 workers: Workload::default().workers,
-                ..ServeSettings::default()
+                ..self.controls.serve().clone()
             },
             client: at(CLIENT),
             admin: at(ADMIN),

@@ -31,7 +31,7 @@ use crate::{
 };
 
 /// Interval between reconciliations.
-const PASS_EVERY: Duration = Duration::from_millis(400);
+const RECONCILE_EVERY: Duration = Duration::from_millis(400);
 /// The only group.
 pub const GROUP: GroupId = GroupId(0);
 const UID: &str = "the-flower-cluster";
@@ -50,12 +50,12 @@ pub fn host(ordinal: Ordinal) -> String {
 pub async fn run(at: String, kube: Kube, audit: Audit) {
     let admin = SimAdmin(Http::new(&at, &audit, ADMIN_TOKEN, true));
     loop {
-        pass(&admin, &kube, &audit).await;
-        tokio::time::sleep(PASS_EVERY).await;
+        reconcile(&admin, &kube, &audit).await;
+        tokio::time::sleep(RECONCILE_EVERY).await;
     }
 }
 
-async fn pass(admin: &SimAdmin, kube: &Kube, audit: &Audit) {
+async fn reconcile(admin: &SimAdmin, kube: &Kube, audit: &Audit) {
     let observed = observe(admin, kube).await;
     let (cluster, template) = {
         let objects = kube.objects();
@@ -73,9 +73,9 @@ async fn pass(admin: &SimAdmin, kube: &Kube, audit: &Audit) {
         scale(kube, planned.statefulset_replicas);
     }
     if planned.step != Step::None {
-        let said = planned.step.to_string();
+        let step_name = planned.step.to_string();
         let ended = act(admin, kube, &observed, &planned, view.as_ref()).await;
-        audit.say(format!("operator: {said}: {ended}"));
+        audit.say(format!("operator: {step_name}: {ended}"));
     }
 }
 
@@ -99,22 +99,22 @@ fn spec(objects: &crate::kube::Objects) -> ValidatedCluster {
     let object = serde_json::from_value(object).expect("a FlowerCluster");
     match validate(&object, "image") {
         Ok(cluster) => cluster,
-        Err(refusal) => panic!("the world's spec is refused: {refusal:?}"),
+        Err(refusal) => panic!("the simulated spec is invalid: {refusal:?}"),
     }
 }
 
 async fn observe(admin: &SimAdmin, kube: &Kube) -> Observed {
     let ordinals: Vec<Ordinal> = kube.objects().pods.keys().copied().collect();
-    let mut asked = tokio::task::JoinSet::new();
+    let mut requests = tokio::task::JoinSet::new();
     for ordinal in ordinals {
         let admin = admin.clone();
-        asked.spawn(async move { (ordinal, admin.report(&endpoint(&host(ordinal))).await) });
+        requests.spawn(async move { (ordinal, admin.report(&endpoint(&host(ordinal))).await) });
     }
     let mut nodes = BTreeMap::new();
-    while let Some(Ok((ordinal, told))) = asked.join_next().await {
-        let node = match told {
+    while let Some(Ok((ordinal, response))) = requests.join_next().await {
+        let node = match response {
             Ok(report) if report.identity.name != host(ordinal) => NodeView::Unreachable {
-                why: format!("it calls itself {}", report.identity.name),
+                why: format!("it reports the name {}", report.identity.name),
             },
             Ok(report) => NodeView::Reported(Box::new(report)),
             Err(error) => NodeView::Unreachable {

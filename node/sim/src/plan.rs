@@ -65,7 +65,7 @@ impl Plan {
         };
         let latency_ms = *pick(rng, &[1, 3, 10, 40]);
         let (mut faults, ends_ms) = faults(rng, replicas, seconds * 1_000);
-        faults.splice(0..0, cut_image(seed));
+        faults.splice(0..0, interrupt_snapshot(seed));
         Self {
             seed,
             replicas,
@@ -80,11 +80,11 @@ impl Plan {
 
     /// The highest replica count in the plan.
     pub fn most_replicas(&self) -> u32 {
-        let asked = self.faults.iter().filter_map(|(_, fault)| match fault {
+        let requested = self.faults.iter().filter_map(|(_, fault)| match fault {
             Fault::Scale { replicas } => Some(*replicas),
             _ => None,
         });
-        asked.fold(self.replicas, u32::max)
+        requested.fold(self.replicas, u32::max)
     }
 }
 
@@ -115,7 +115,7 @@ fn faults(rng: &mut StdRng, replicas: u32, end_ms: u64) -> (Vec<(u64, Fault)>, u
 
 /// Interrupts the first snapshot transfer in half of the runs. It uses a separate random stream, so
 /// runs without snapshots are unaffected.
-fn cut_image(seed: u64) -> Option<(u64, Fault)> {
+fn interrupt_snapshot(seed: u64) -> Option<(u64, Fault)> {
     let rng = &mut SeedTree::from_number(seed).child("image").rng();
     let sender = rng.random_bool(0.5);
     let ms = *pick(rng, &[0, 300, 3_000]);

@@ -7,16 +7,25 @@ use std::{
     process::{Command, Stdio},
 };
 
-use flower_store::sabotage::Break;
-
-use crate::campaign::{Settings, Verdict};
+use crate::{
+    bug::Bug,
+    campaign::{Settings, Verdict},
+};
 
 /// Runs one simulation in a child process. `program` is flower-sim.
 ///
 /// # Errors
 /// When the process cannot be started or ends without a verdict.
 pub fn run(program: &Path, settings: &Settings) -> io::Result<Verdict> {
-    ask(program, settings, None)
+    run_with(program, settings, settings.broken.map(Bug::Core))
+}
+
+/// Like [`run`], with any injected bug in place of that of the settings.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_with(program: &Path, settings: &Settings, bug: Option<Bug>) -> io::Result<Verdict> {
+    run_child(program, settings, bug, None)
 }
 
 /// Runs a simulation twice, and reports the first difference as a failure.
@@ -26,30 +35,36 @@ pub fn run(program: &Path, settings: &Settings) -> io::Result<Verdict> {
 pub fn run_twice(program: &Path, settings: &Settings) -> io::Result<Verdict> {
     let dir = tempfile::tempdir()?;
     let (one, two) = (dir.path().join("one"), dir.path().join("two"));
-    let mut first = ask(program, settings, Some(&one))?;
-    let second = ask(program, settings, Some(&two))?;
+    let bug = settings.broken.map(Bug::Core);
+    let mut first = run_child(program, settings, bug, Some(&one))?;
+    let second = run_child(program, settings, bug, Some(&two))?;
     let same = (&first.hash, first.hashed) == (&second.hash, second.hashed);
     if first.failure.is_none() && !same {
         let (a, b) = (std::fs::read_to_string(one)?, std::fs::read_to_string(two)?);
         let mut steps = a.lines().zip(b.lines()).enumerate();
-        let told = match steps.find(|(_, (a, b))| a != b) {
+        let difference = match steps.find(|(_, (a, b))| a != b) {
             Some((at, (a, b))) => format!("step {at}:\n  {a}\n  {b}"),
             None => format!("{} steps, then {}", first.hashed, second.hashed),
         };
-        first.failure = Some(format!("not replayed: {told}"));
+        first.failure = Some(format!("the second run differs: {difference}"));
     }
     Ok(first)
 }
 
-fn ask(program: &Path, settings: &Settings, trace: Option<&Path>) -> io::Result<Verdict> {
+fn run_child(
+    program: &Path,
+    settings: &Settings,
+    bug: Option<Bug>,
+    trace: Option<&Path>,
+) -> io::Result<Verdict> {
     let mut command = Command::new(program);
     command
         .args(["--alone", "--output", "json"])
         .args(["--seed", &settings.seed.to_string()])
         .args(["--seconds", &settings.seconds.to_string()])
         .stdin(Stdio::null());
-    if let Some(broken) = settings.broken {
-        command.args(["--break", Break::name(broken)]);
+    if let Some(bug) = bug {
+        command.args(["--break", bug.name()]);
     }
     if settings.log {
         command.arg("--log").stderr(Stdio::inherit());
@@ -63,9 +78,9 @@ fn ask(program: &Path, settings: &Settings, trace: Option<&Path>) -> io::Result<
         .filter(|line| !line.is_empty())
         .find_map(|line| serde_json::from_slice(line).ok());
     verdict.ok_or_else(|| {
-        let said = String::from_utf8_lossy(&ended.stderr);
+        let stderr = String::from_utf8_lossy(&ended.stderr);
         io::Error::other(format!(
-            "the world of seed {} ended without a verdict ({}): {said}",
+            "the run of seed {} ended without a verdict ({}): {stderr}",
             settings.seed, ended.status
         ))
     })

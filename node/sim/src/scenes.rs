@@ -18,12 +18,12 @@ pub fn themed(rng: &mut StdRng, theme: u32, replicas: u32, end_ms: u64) -> Vec<(
         let short = *pick(rng, &[0, 20, 100, 300]);
         let long = *pick(rng, &[1_200, 3_000, 6_000]);
         let (scene, pause) = match theme {
-            0 => blinks(rng, short),
-            1 => ambush(rng, replicas, short),
+            0 => brief_leader_outage(rng, short),
+            1 => volume_loss_with_lag(rng, replicas, short),
             2 => deposed(rng, long),
             3 => churn(rng, replicas, short),
             4 => power(rng, short),
-            5 => usurper(rng, replicas, short),
+            5 => outage_after_election(rng, replicas, short),
             6 => behind(rng, replicas, short),
             _ => clocks(rng, replicas),
         };
@@ -42,7 +42,7 @@ fn now(fault: Fault, pause: u64) -> Scene {
 }
 
 /// The leader loses power and returns before the others notice.
-fn blinks(rng: &mut StdRng, short: u64) -> Scene {
+fn brief_leader_outage(rng: &mut StdRng, short: u64) -> Scene {
     match rng.random_range(0..4) {
         0 => now(slow(Whom::Leader, 80, 3_000), 100),
         _ => now(crash(Whom::Leader, true, short), 1_500),
@@ -50,7 +50,7 @@ fn blinks(rng: &mut StdRng, short: u64) -> Scene {
 }
 
 /// A volume is lost while another member lags, and the leader then goes down for a while.
-fn ambush(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
+fn volume_loss_with_lag(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
     let whom = Whom::Node(rng.random_range(0..replicas));
     let behind = Fault::Isolate {
         whom,
@@ -101,7 +101,7 @@ fn power(rng: &mut StdRng, short: u64) -> Scene {
 }
 
 /// Logs are slow, and all hosts lose power as soon as a new leader is elected.
-fn usurper(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
+fn outage_after_election(rng: &mut StdRng, replicas: u32, short: u64) -> Scene {
     let by_ms = *pick(rng, &[80, 600, 2_000]);
     let slow = |ordinal| Fault::SlowLog {
         whom: Whom::Node(ordinal),

@@ -10,14 +10,14 @@ pub const SECONDS: u64 = 12;
 pub const PAST: &[(u64, &str)] = &[
     (
         33,
-        "a call sent on a second time told what the second leader refused, though the first may \
-         have done it",
+        "a call that was forwarded twice reported the second leader's rejection, although the \
+         first may have applied it",
     ),
     (91, "the same"),
     (141, "the same"),
     (
         1_796_096_033_016,
-        "a step of a watch said that it begins at a revision that its client was never told",
+        "a watch update was based on a revision that its client had never received",
     ),
 ];
 
@@ -53,9 +53,14 @@ pub const REACH_MOST: &[u64] = &[24, 86, 119, 114, 112];
 /// listed: snapshot transfers that lose their sender or receiver, which the snapshot scenarios
 /// cover.
 pub const MUST_REACH: &[&str] = &[
+    "archived object expired",
+    "clock jumped",
     "deployment built",
     "deployment replaced",
+    "duplicate refused",
     "ended by a bad disk",
+    "expired token refused",
+    "failed upload stored",
     "image received",
     "leader changed",
     "leadership transferred",
@@ -63,13 +68,23 @@ pub const MUST_REACH: &[&str] = &[
     "log replayed on start",
     "member promoted",
     "member removed",
+    "missing token refused",
     "operator killed",
     "power cut while writing",
     "quorum lost and back",
     "receipt replayed",
+    "restore to a time refused",
+    "restored to a revision",
+    "restored to a time",
+    "restored to a time despite a clock jump",
+    "restored to the latest state",
     "scaled down",
     "scaled up",
     "stale call refused",
+    "store request failed",
+    "timestamps reset",
+    "totals recounted",
+    "user's receipt replayed",
     "volume rotten",
     "volume wiped",
     "volume without room",

@@ -80,7 +80,7 @@ impl Stage {
             }
             for host in HOSTS {
                 if let Some(Exit::Fatal(why)) = self.world.registry.take_exit(host) {
-                    return Err(format!("{host} ended by itself: {why}"));
+                    return Err(format!("{host} exited unexpectedly: {why}"));
                 }
             }
         }
@@ -102,7 +102,8 @@ impl Stage {
 
     /// The leader's host, once there is exactly one leader.
     pub fn leader(&mut self) -> String {
-        self.world.until("one leads", |world| world.leader())
+        self.world
+            .until("there is one leader", |world| world.leader())
     }
 
     /// Checks that every write up to `last` is stored exactly once.
@@ -118,7 +119,9 @@ impl Stage {
         if found == all {
             return Ok(());
         }
-        Err(format!("of {last} acknowledged writes there are {found:?}"))
+        Err(format!(
+            "{last} writes were acknowledged, but {found:?} are stored"
+        ))
     }
 
     /// Partitions a host from others.
@@ -211,7 +214,7 @@ impl Stage {
         let done = move |_: &World| writers.iter().all(|done| done.load(Ordering::Relaxed));
         match self.pass(Duration::from_secs(120), done)? {
             true => Ok(()),
-            false => Err("writes are not taken within two minutes".into()),
+            false => Err("the writes were not acknowledged within two minutes".into()),
         }
     }
 

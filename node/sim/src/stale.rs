@@ -83,17 +83,17 @@ impl Stale {
         let admin = SimAdmin(Http::new(&name, &world.audit, ADMIN_TOKEN, true));
         let (accepted, audit) = (self.accepted.clone(), world.audit.clone());
         world.spawn(&name, async move {
-            let said = format!(
+            let summary = format!(
                 "stale call to pod {to} at {current:?}: {}, {:?}",
                 call.step, call.fence
             );
             let is_stale = is_stale(&call, current);
             let sent = operator::send(&admin, to, call).await;
-            audit.say(format!("{said}: {sent:?}"));
+            audit.say(format!("{summary}: {sent:?}"));
             match sent {
                 Ok(()) if is_stale => {
                     let mut cell = accepted.lock().unwrap_or_else(PoisonError::into_inner);
-                    cell.get_or_insert(format!("accepted: {said}"));
+                    cell.get_or_insert(format!("accepted: {summary}"));
                 }
                 Err(AdminError::Refused(_)) if is_stale => sabotage::reach("stale call refused"),
                 _ => {}

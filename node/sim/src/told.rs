@@ -13,10 +13,10 @@ pub fn story(verdict: &Verdict, seconds: u64) -> String {
         "seed {} failed at commit {}: {}",
         verdict.seed,
         commit(),
-        verdict.failure.as_deref().unwrap_or("it did nothing"),
+        verdict.failure.as_deref().unwrap_or("no call succeeded"),
     ));
     lines.push(format!(
-        "again with: cargo run -p flower-sim -- --seed {} --seconds {seconds}",
+        "to reproduce: cargo run -p flower-sim -- --seed {} --seconds {seconds}",
         verdict.seed
     ));
     lines.join("\n")
@@ -29,8 +29,8 @@ pub fn commit() -> String {
 
 /// Runs git and returns its output.
 pub fn git(args: &[&str]) -> Option<String> {
-    let asked = Command::new("git").args(args).output();
-    let told = asked.ok().filter(|asked| asked.status.success())?;
-    let text = String::from_utf8(told.stdout).ok()?;
+    let output = Command::new("git").args(args).output();
+    let output = output.ok().filter(|output| output.status.success())?;
+    let text = String::from_utf8(output.stdout).ok()?;
     Some(text.trim().to_owned())
 }

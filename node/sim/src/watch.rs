@@ -16,10 +16,10 @@ thread_local! {
 }
 
 /// Until the guard is dropped, this thread's log lines go into the audit's events.
-pub fn logs(audit: &Audit, aloud: bool) -> tracing::subscriber::DefaultGuard {
+pub fn logs(audit: &Audit, to_stderr: bool) -> tracing::subscriber::DefaultGuard {
     static HOOK: Once = Once::new();
     HOOK.call_once(quiet_panics);
-    let filter = if aloud {
+    let filter = if to_stderr {
         "info,openraft=warn"
     } else {
         "warn,openraft=off,flower_node=info"
@@ -31,7 +31,7 @@ pub fn logs(audit: &Audit, aloud: bool) -> tracing::subscriber::DefaultGuard {
         .with_target(false)
         .with_writer(Lines {
             audit: audit.clone(),
-            aloud,
+            to_stderr,
         })
         .finish();
     tracing::subscriber::set_default(subscriber)
@@ -39,7 +39,7 @@ pub fn logs(audit: &Audit, aloud: bool) -> tracing::subscriber::DefaultGuard {
 
 /// Records simulation panics instead of printing them, because injected bugs cause many.
 fn quiet_panics() {
-    let loud = std::panic::take_hook();
+    let default_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
         if std::thread::current().name() == Some("world") {
             // Opening a damaged file may panic: that is caught, and is no failure.
@@ -54,7 +54,7 @@ fn quiet_panics() {
                 }
             });
         } else {
-            loud(info);
+            default_hook(info);
         }
     }));
 }
@@ -67,13 +67,13 @@ pub fn last_panic() -> String {
 #[derive(Clone)]
 struct Lines {
     audit: Audit,
-    aloud: bool,
+    to_stderr: bool,
 }
 
 impl Write for Lines {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let text = String::from_utf8_lossy(bytes);
-        if self.aloud {
+        if self.to_stderr {
             eprint!("{:>10.3} {text}", crate::audit::now().as_secs_f64());
         }
         self.audit.note(text.trim_end());

@@ -9,7 +9,7 @@ use std::{
 };
 
 use flower_api::MemberId;
-use flower_server::env::SeedTree;
+use flower_server::{config::BackupSettings, env::SeedTree};
 use flower_store::{Disk, FileName, SimDisk, sabotage};
 use rand::RngCore;
 use turmoil::Sim;
@@ -20,7 +20,7 @@ use crate::{
     env::Controls,
     kube::Kube,
     node::{Live, NodeLimits, Program, Registry},
-    operator,
+    operator, users,
 };
 
 /// The client token of every run.
@@ -72,7 +72,7 @@ pub struct World {
     /// Settings of every node.
     pub limits: NodeLimits,
     scripts: u32,
-    _auth: tempfile::TempDir,
+    auth: tempfile::TempDir,
 }
 
 impl World {
@@ -128,7 +128,16 @@ impl World {
             seeds,
             limits: shape.limits,
             scripts: 0,
-            _auth: auth,
+            auth,
+        }
+    }
+
+    /// Makes all nodes accept end users, and back up with these settings, from their next start.
+    pub(crate) fn configure(&self, backup: Option<BackupSettings>) {
+        let users = users::settings(self.auth.path());
+        for place in self.places.values() {
+            let mut serve = place.controls.serve();
+            (serve.users, serve.backup) = (users.clone(), backup.clone());
         }
     }
 
@@ -184,11 +193,11 @@ impl World {
         self.scripts += 1;
         let name = format!("script{}", self.scripts);
         let done = Arc::new(Mutex::new(None));
-        let tell = done.clone();
+        let slot = done.clone();
         let work = work(name.clone(), self.audit.clone());
         self.spawn(&name, async move {
             let value = work.await;
-            *tell.lock().expect("one thread") = Some(value);
+            *slot.lock().expect("one thread") = Some(value);
         });
         let limit = self.elapsed() + Duration::from_secs(600);
         loop {
@@ -213,7 +222,7 @@ impl World {
             if let Some(found) = met(self) {
                 return found;
             }
-            assert!(self.elapsed() < limit, "two minutes passed without: {what}");
+            assert!(self.elapsed() < limit, "waited two minutes until {what}");
             self.step().unwrap_or_else(|e| panic!("{what}: {e}"));
         }
     }
@@ -223,7 +232,7 @@ impl World {
     /// # Panics
     /// As [`World::until`].
     pub fn same_state(&mut self, hosts: &[String]) {
-        self.until("all hold the same state", |world| {
+        self.until("all nodes have the same state", |world| {
             let states: Vec<_> = hosts
                 .iter()
                 .map(|name| {
@@ -268,7 +277,9 @@ impl World {
             arriving.is_ok_and(|bytes| bytes.is_some())
         });
         receivers.find_map(|(receiver, to)| {
-            let (sender, _) = running.iter().find(|(_, live)| sends(live, to.member))?;
+            let (sender, _) = running
+                .iter()
+                .find(|(_, live)| is_sending_snapshot(live, to.member))?;
             Some((sender.clone(), receiver.clone()))
         })
     }
@@ -338,7 +349,7 @@ impl World {
 }
 
 /// Whether a node reports that it is sending a snapshot to a member.
-fn sends(live: &Live, to: Option<MemberId>) -> bool {
+fn is_sending_snapshot(live: &Live, to: Option<MemberId>) -> bool {
     let followers = live.consensus.as_ref().map(|c| c.report().followers);
     let mut followers = followers.unwrap_or_default().into_iter();
     followers.any(|follower| Some(follower.member) == to && follower.image.is_some())

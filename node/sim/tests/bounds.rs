@@ -54,7 +54,7 @@ fn keeps_within_bounds(seed: u64) -> Result<(), String> {
     }
     stage.written()?;
     if !stage.pass(Duration::from_secs(60), is_purged)? {
-        return Err("logs are not given up".into());
+        return Err("logs are not purged".into());
     }
     stage.world.same_state(&hosts());
     for host in HOSTS {
@@ -63,7 +63,7 @@ fn keeps_within_bounds(seed: u64) -> Result<(), String> {
         let written = consensus.view().totals().stored_bytes();
         if written < 4 << 20 || held.page_cache.bytes < limits.page_cache_bytes / 2 {
             return Err(format!(
-                "{host}: {written} bytes written, {} held: the bounds are not come near",
+                "{host}: {written} bytes written, {} held: the load does not approach the bounds",
                 held.page_cache.bytes
             ));
         }
@@ -127,5 +127,9 @@ fn crowd(seed: u64) -> Result<[usize; 2], String> {
 #[test]
 fn a_burst_of_calls_stays_within_the_queue_limits() {
     let told = entropy::with_seed(1, || crowd(1));
-    assert_eq!(told, Ok([QUEUE, QUEUE]), "the bounds are come to, and kept");
+    assert_eq!(
+        told,
+        Ok([QUEUE, QUEUE]),
+        "the limits are reached but not exceeded"
+    );
 }

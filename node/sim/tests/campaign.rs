@@ -5,6 +5,7 @@
 use std::{collections::BTreeSet, path::Path};
 
 use flower_sim::{
+    bug::Bug,
     campaign::{Settings, Verdict},
     process, seeds, told,
 };
@@ -42,7 +43,7 @@ fn every_state_is_reached() {
             return;
         }
     }
-    panic!("no world reaches {missing:?}");
+    panic!("no run reaches {missing:?}");
 }
 
 #[test]
@@ -71,5 +72,29 @@ fn injected_bugs_are_caught() {
         let seed = caught.unwrap_or_else(|| panic!("{} is not caught", broken.name()));
         // The failure must come from the injected bug.
         good(seed);
+    }
+}
+
+#[test]
+#[ignore = "takes minutes; `cargo e2e test --all` runs it"]
+fn feature_checkers_detect_their_injected_bugs() {
+    for (name, checker) in [
+        ("unique-not-validated", "unique index: "),
+        ("totals-not-validated", "totals: "),
+        ("receipts-shared", "end users: "),
+        ("expiry-ignored", "end users: "),
+        ("timestamp-follows-clock", "timestamps: "),
+        ("clock-not-compared", "timestamps: "),
+        ("upload-error-ignored", "restores: "),
+        ("restore-overshoots", "restores: "),
+        ("wrong-clock-trusted", "restores: "),
+    ] {
+        let bug = Bug::named(name).unwrap();
+        let mut suitable = (1..=200).filter(|seed| bug.may_show_in(*seed, seeds::SECONDS));
+        let caught = suitable.find(|seed| {
+            let verdict = process::run_with(program(), &settings(*seed, None), Some(bug)).unwrap();
+            verdict.failure.is_some_and(|why| why.starts_with(checker))
+        });
+        good(caught.unwrap_or_else(|| panic!("{name} is not caught")));
     }
 }

@@ -17,7 +17,7 @@ use flower_sim::{
 use rand::{Rng, rngs::StdRng};
 use serde_json::json;
 
-const APP: &str = include_str!("../../../tests/jobs/app.js");
+const APP: &str = include_str!("../../tests/jobs/app.js");
 const JOBS: u64 = 150;
 
 async fn sleep(ms: u64) {

@@ -1,16 +1,16 @@
 //! Integration tests of the simulator. They share one binary, which is compiled and linked once.
 
 mod bounds;
-mod breaks;
 mod campaign;
-mod certificates;
 mod failover;
-mod held;
-mod images;
+mod injected_bugs;
 mod jobs;
-mod lying;
+mod lost_syncs;
 mod page;
+mod read_sets;
 mod recover;
 mod reordering;
+mod retention;
 mod scenarios;
 mod smoke;
+mod snapshots;

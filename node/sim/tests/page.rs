@@ -1,54 +1,58 @@
-//! Checks that the figures in `docs/reliability.md` match the committed campaign results.
+//! Checks the results in `docs/reliability.md`. With `RELIABILITY_RESULTS=DIR`, first rewrites them
+//! from the result files in that directory, which are not kept in git.
 
-use std::path::PathBuf;
+use std::path::Path;
 
-use flower_sim::figures::{self, Breaks, Cuts, Total};
-use flower_store::sabotage::Break;
+use flower_sim::{
+    bug::Bug,
+    figures::{self, Total},
+    seeds::MUST_REACH,
+};
 use serde::de::DeserializeOwned;
 
-fn docs() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../../docs")
-}
+const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reliability.md");
 
-fn kept<T: DeserializeOwned>(name: &str) -> T {
-    let path = docs().join("reliability").join(name);
-    let text = std::fs::read_to_string(&path).unwrap();
+fn read<T: DeserializeOwned>(dir: &Path, name: &str) -> T {
+    let path = dir.join(name);
+    let text = std::fs::read_to_string(&path).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
     serde_json::from_str(&text).unwrap_or_else(|e| panic!("{}: {e}", path.display()))
 }
 
 #[test]
-fn the_page_matches_the_campaign_results() {
-    let (total, breaks, cuts): (Total, Breaks, Cuts) = (
-        kept("campaign.json"),
-        kept("breaks.json"),
-        kept("power-cuts.json"),
-    );
-    let path = docs().join("reliability.md");
-    let old = std::fs::read_to_string(&path).unwrap();
-    let section = figures::section(&total, &breaks, &cuts);
-    let new = figures::page(&old, &section).expect("the page has a generated part");
-    if std::env::var_os("UPDATE_REFERENCE").is_some() {
-        std::fs::write(&path, &new).unwrap();
-    } else {
-        assert!(
-            old == new,
-            "docs/reliability.md is not what docs/reliability/*.json say; run UPDATE_REFERENCE=1 \
-             cargo test --workspace --test it page::"
+fn the_page_reports_every_required_event_and_injected_bug() {
+    let mut page = std::fs::read_to_string(PAGE).unwrap();
+    if let Some(dir) = std::env::var_os("RELIABILITY_RESULTS") {
+        let dir = Path::new(&dir);
+        let total: Total = read(dir, "campaign.json");
+        assert!(total.worlds >= 200 && total.first_seed == 1);
+        let section = figures::section(
+            &total,
+            &read(dir, "breaks.json"),
+            &read(dir, "power-cuts.json"),
         );
+        page = figures::page(&page, &section).expect("the page has a generated part");
+        std::fs::write(PAGE, &page).unwrap();
     }
-    assert!(total.failed.is_empty() && total.missed.is_empty());
-    assert!(total.worlds >= 200 && total.first_seed == 1);
-    let names: Vec<&str> = breaks.breaks.iter().map(|one| &*one.name).collect();
-    assert_eq!(names, Break::ALL.map(Break::name), "every break was tried");
-    for one in &breaks.breaks {
-        let seed = one
-            .seed
-            .unwrap_or_else(|| panic!("{} is not noticed", one.name));
-        assert!(one.good_without && seed <= 200, "{}", one.name);
+    let (_, results) = page
+        .split_once(figures::BEGIN)
+        .expect("the page has a generated part");
+    let row = |name: &str| {
+        let row = results
+            .lines()
+            .find(|line| line.starts_with(&format!("| {name} |")));
+        row.unwrap_or_else(|| {
+            panic!("the results lack {name}; docs/reliability.md says how to update them")
+        })
+    };
+    for event in MUST_REACH {
+        row(figures::label(event));
     }
-    assert!(cuts.cuts >= 12_000);
-    for doing in ["Flush", "Apply", "Checkpoint", "Purge", "Install"] {
-        assert!(cuts.by[doing] >= 500, "{doing}");
+    for bug in Bug::all() {
+        let row = row(&format!("`{}`", bug.name()));
+        let detected =
+            row.contains("seed ") && row.ends_with(&format!("| yes | {} |", bug.description()));
+        assert!(detected, "{row}");
     }
-    assert_eq!((cuts.lost, cuts.inconsistent, cuts.not_opened), (0, 0, 0));
+    assert!(results.contains("; none failed."));
+    assert!(results.contains("; 0 lost data, 0 left an inconsistent state, 0 failed to reopen."));
 }

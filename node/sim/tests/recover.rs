@@ -96,13 +96,13 @@ fn recover(world: &mut World, host: &str) {
 
 /// Waits for the process on `host` to exit with an error.
 fn ends(world: &mut World, host: &str) {
-    let exit = world.until("a process ends", |world| world.registry.take_exit(host));
+    let exit = world.until("a process exits", |world| world.registry.take_exit(host));
     assert!(matches!(exit, Exit::Fatal(_)), "{host}: {exit:?}");
     world.crash(host, false);
 }
 
 /// Like [`ends`], and then restarts the process.
-fn ends_and_starts(world: &mut World, host: &str) {
+fn exits_and_restarts(world: &mut World, host: &str) {
     ends(world, host);
     world.start(host);
 }
@@ -124,7 +124,7 @@ fn scenario(seed: u64) {
     let mut world = world(seed, hosts());
     let (survivor, others) = lost(&mut world, seed);
     recover(&mut world, survivor);
-    ends_and_starts(&mut world, survivor);
+    exits_and_restarts(&mut world, survivor);
     // The power fails during the final check of the other members, or after the recovery. The
     // survivor resumes from there.
     for _ in 0..seed * 700 {
@@ -141,7 +141,7 @@ fn scenario(seed: u64) {
         world.start(host);
     }
     for host in &others {
-        ends_and_starts(&mut world, host);
+        exits_and_restarts(&mut world, host);
         let given_up = report(&mut world, host);
         assert_eq!(given_up.identity.lifecycle, Lifecycle::Broken, "{host}");
     }
@@ -174,7 +174,7 @@ fn recovery_survives_a_power_cut_at_any_point() {
 }
 
 /// The other members return and take writes before the survivor restarts.
-fn comes_too_late(seed: u64) {
+fn members_return(seed: u64) {
     let mut world = world(seed, hosts());
     let (survivor, others) = lost(&mut world, seed);
     recover(&mut world, survivor);
@@ -197,7 +197,7 @@ fn comes_too_late(seed: u64) {
 #[test]
 fn recovery_is_cancelled_when_the_other_members_return() {
     for seed in 1..=3 {
-        entropy::with_seed(seed, || comes_too_late(seed));
+        entropy::with_seed(seed, || members_return(seed));
     }
 }
 
@@ -213,7 +213,7 @@ fn reach(world: &World, host: &str, others: &[String], is_reached: bool) {
 
 /// Two of five members survive, and one lags the other. Entries that only the three lost members
 /// had are lost.
-fn the_further_one(seed: u64) {
+fn two_survivors(seed: u64) {
     let mut all = ["a", "b", "c", "d", "e"].map(str::to_owned).to_vec();
     let mut world = world(seed, all.clone());
     let five = all.clone();
@@ -221,7 +221,7 @@ fn the_further_one(seed: u64) {
     write(&mut world, all.clone(), 1..=20);
     world.same_state(&all);
     // A surviving leader would replicate its log to the other survivor, even without a quorum.
-    let leader = world.until("one leads", |world| world.leader());
+    let leader = world.until("there is one leader", |world| world.leader());
     all.retain(|host| *host != leader);
     all.rotate_left(seed as usize % 4);
     all.push(leader);
@@ -250,20 +250,20 @@ fn the_further_one(seed: u64) {
     assert!(refused.to_string().contains("is ahead"), "{refused}");
 
     recover(&mut world, &further);
-    ends_and_starts(&mut world, &further);
+    exits_and_restarts(&mut world, &further);
     let kept: Vec<u64> = (1..=40).collect();
     assert_eq!(traces(&mut world, &further), kept, "exactly what it held");
-    ends_and_starts(&mut world, &behind);
+    exits_and_restarts(&mut world, &behind);
     let given_up = report(&mut world, &behind);
     assert_eq!(given_up.identity.lifecycle, Lifecycle::Broken, "{behind}");
     write(&mut world, vec![further.clone()], 51..=60);
     let more: Vec<u64> = (1..=40).chain(51..=60).collect();
-    assert_eq!(traces(&mut world, &further), more, "and what came since");
+    assert_eq!(traces(&mut world, &further), more, "and the later writes");
 }
 
 #[test]
 fn only_the_most_advanced_of_two_survivors_can_be_recovered() {
     for seed in 1..=4 {
-        entropy::with_seed(seed, || the_further_one(seed));
+        entropy::with_seed(seed, || two_survivors(seed));
     }
 }

@@ -71,5 +71,5 @@ fn messages_are_reordered_only_across_connections() {
     }
     let overtaken = came.windows(2).filter(|pair| pair[0].1 > pair[1].1).count();
     assert!(overtaken > 10, "only {overtaken} overtook others");
-    assert_eq!(came, arrivals(1), "a seed decides it");
+    assert_eq!(came, arrivals(1), "the seed determines the order");
 }

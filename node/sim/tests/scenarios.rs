@@ -21,8 +21,8 @@ const BOUND: Duration = Duration::from_secs(20);
 
 fn each_seed(scenario: impl Fn(u64) -> Result<(), String> + Copy + Send + Sync + 'static) {
     for seed in 1..=3 {
-        let told = entropy::with_seed(seed, move || scenario(seed));
-        assert_eq!(told, Ok(()), "seed {seed}");
+        let response = entropy::with_seed(seed, move || scenario(seed));
+        assert_eq!(response, Ok(()), "seed {seed}");
     }
 }
 
@@ -44,7 +44,7 @@ fn a_snapshot_transfer_can_outlast_the_election_timeout() {
         let images = stage.report(&away).images_received;
         if (stage.world.term(), images) != (before, 1) {
             return Err(format!(
-                "{images} images, terms {before:?} to {:?}",
+                "{images} snapshots, terms {before:?} to {:?}",
                 stage.world.term()
             ));
         }
@@ -117,7 +117,7 @@ fn entries_after_a_snapshot_are_retained_during_its_transfer() {
         stage.catches_up(&away)?;
         let images = stage.report(&away).images_received;
         if !(1..=2).contains(&images) {
-            return Err(format!("it took {images} images"));
+            return Err(format!("it took {images} snapshots"));
         }
         Ok(())
     });
@@ -236,7 +236,7 @@ fn a_snapshot_installs_its_own_configuration() {
         stage.world.start(&away);
         stage.catches_up(&away)?;
         if stage.report(&away).images_received == 0 {
-            return Err("it came back without an image".into());
+            return Err("it came back without a snapshot".into());
         }
         let leader = stage.leader();
         let of = |stage: &mut Stage, host: &str| stage.report(host).configuration;
@@ -259,7 +259,7 @@ fn an_isolated_leader_commits_nothing() {
         stage.cut(&leader, &[&followers[0], &followers[1]]);
         let committed = stage.report(&leader).positions.committed;
         let at = leader.clone();
-        let told = stage.world.script(|name, audit| async move {
+        let response = stage.world.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let args = json!({ "key": "k1", "serial": 99 });
             // The others may have deployed an application that has this function.
@@ -274,9 +274,12 @@ fn an_isolated_leader_commits_nothing() {
         });
         stage.write(&followers, 6..=10);
         let after = stage.report(&leader).positions.committed;
-        if after != committed || told.contains("Result") || told.contains("unknown-function") {
+        if after != committed
+            || response.contains("Result")
+            || response.contains("unknown-function")
+        {
             return Err(format!(
-                "committed {committed} to {after}; the client was told {told}"
+                "committed {committed} to {after}; the client received {response}"
             ));
         }
         stage.reach(&leader, &[&followers[0], &followers[1]]);
@@ -295,7 +298,7 @@ fn a_brief_forward_clock_jump_expires_no_keys() {
         controls.set_wall(48 * 3_600_000);
         stage.write(&hosts(), 1..=5);
         controls.set_wall(0);
-        let told = stage.world.script(|name, audit| async move {
+        let response = stage.world.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let args = json!({ "key": "k1", "serial": 6 });
             // A UUIDv7 from one minute after the start of the simulation.
@@ -308,9 +311,9 @@ fn a_brief_forward_clock_jump_expires_no_keys() {
             let ended = cluster.mutate(&leader, "put", &key, &args).await;
             format!("{ended:?}")
         });
-        match told.contains("Result") {
+        match response.contains("Result") {
             true => stage.all_there(6),
-            false => Err(told),
+            false => Err(response),
         }
     });
 }
@@ -333,7 +336,7 @@ fn a_backfill_stops_while_there_is_still_space_for_mutations() {
             }
             stage.pass(Duration::from_secs(3), |_| false)?;
             let at = leader.clone();
-            let told = stage.world.script(|name, audit| async move {
+            let response = stage.world.script(|name, audit| async move {
                 let cluster = Cluster::new(&name, &audit);
                 let call = Deploy {
                     fence: fence(&cluster.report(&at, |_| true).await),
@@ -343,8 +346,8 @@ fn a_backfill_stops_while_there_is_still_space_for_mutations() {
                 let ended = cluster.admin().deploy(&endpoint(&at), &call).await;
                 format!("{ended:?}")
             });
-            if !told.contains(expected) {
-                return Err(format!("with {free_mib} MiB free: {told}"));
+            if !response.contains(expected) {
+                return Err(format!("with {free_mib} MiB free: {response}"));
             }
             // The second time these are retries, which write nothing.
             stage.write(&hosts(), 21..=30);
@@ -376,15 +379,15 @@ fn followers_without_space_for_mutations_accept_a_new_leader() {
         }
         stage.all_there(20)?;
         let leader = stage.leader();
-        let told = stage.world.script(|name, audit| async move {
+        let response = stage.world.script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
             let args = json!({ "key": "k1", "serial": 21 });
             let ended = cluster.mutate(&leader, "put", "key-21", &args).await;
             format!("{ended:?}")
         });
-        match told.contains("storage-full") {
+        match response.contains("storage-full") {
             true => Ok(()),
-            false => Err(told),
+            false => Err(response),
         }
     });
 }

@@ -54,8 +54,8 @@ fn audit(world: &mut World, last: u64) {
         for host in hosts() {
             let one = [host.clone()];
             for class in ["local", "session; min=1", "fresh"] {
-                let told = cluster.read(&one, "get", class, &key).await;
-                assert_eq!(told, found, "{host}, {class}");
+                let result = cluster.read(&one, "get", class, &key).await;
+                assert_eq!(result, found, "{host}, {class}");
             }
         }
         for serial in (1..=last).step_by(5) {
@@ -64,7 +64,7 @@ fn audit(world: &mut World, last: u64) {
             let (version, replayed) = cluster
                 .write(&at, "put", &format!("key-{serial}"), &args)
                 .await;
-            assert!(replayed, "{serial} is told from its receipt");
+            assert!(replayed, "{serial} is replayed from its receipt");
             assert_eq!(version, (serial - 1) / 7 + 1, "{serial}");
         }
         assert_eq!(cluster.traces(&hosts()).await, all, "retries write nothing");
@@ -76,13 +76,13 @@ fn smoke(seed: u64) {
     world.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
     write(&mut world, 1..=40);
     // First a follower, then the current leader.
-    let leader = world.until("one leads", |world| world.leader());
+    let leader = world.until("there is one leader", |world| world.leader());
     let follower = hosts().into_iter().find(|name| *name != leader).unwrap();
     world.crash(&follower, true);
     write(&mut world, 41..=80);
     world.start(&follower);
     world.same_state(&hosts());
-    let leader = world.until("one leads", |world| world.leader());
+    let leader = world.until("there is one leader", |world| world.leader());
     world.crash(&leader, true);
     write(&mut world, 81..=120);
     world.start(&leader);

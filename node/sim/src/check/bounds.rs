@@ -48,8 +48,8 @@ pub fn log(limits: &NodeLimits) -> u64 {
 pub fn judge(host: &str, held: &Held, limits: &NodeLimits) -> Option<String> {
     let queue = limits.queue as u64;
     let bounds = [
-        ("the lane", held.queued as u64, queue + OTHERS),
-        ("the wait for a worker", held.waiting as u64, queue),
+        ("the sequencer queue", held.queued as u64, queue + OTHERS),
+        ("the worker queue", held.waiting as u64, queue),
         (
             "the log's tail",
             held.log_tail,
@@ -65,7 +65,7 @@ pub fn judge(host: &str, held: &Held, limits: &NodeLimits) -> Option<String> {
         ("the volume", held.volume, VOLUME),
     ];
     let above = bounds.into_iter().find(|(_, held, most)| held > most);
-    above.map(|(what, held, most)| format!("{host}: {what} has {held}; at most {most}"))
+    above.map(|(what, held, most)| format!("{host}: {what} has {held}; the limit is {most}"))
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ pub fn judge(view: &Arc<dyn View>) -> Option<String> {
         Ok(None) => return None,
         Ok(Some((hash, ..))) => match deploy::load(&**view, &hash) {
             Ok(Some(deployment)) => derived::check(&**view, &deployment),
-            Ok(None) => vec![format!("deployment {hash} is active and not there")],
+            Ok(None) => vec![format!("deployment {hash} is active but not stored")],
             Err(error) => vec![error.to_string()],
         },
         Err(error) => vec![error.to_string()],
@@ -33,7 +33,7 @@ pub fn judge(view: &Arc<dyn View>) -> Option<String> {
 }
 
 /// All lines of an export that includes cells.
-fn lines(view: &Arc<dyn View>) -> Result<Vec<Line>, ViewError> {
+pub(super) fn lines(view: &Arc<dyn View>) -> Result<Vec<Line>, ViewError> {
     let source = Source {
         program: String::new(),
         cluster: None,
@@ -46,7 +46,7 @@ fn lines(view: &Arc<dyn View>) -> Result<Vec<Line>, ViewError> {
     while let Some(page) = exporter.page(1 << 20)? {
         for line in page.split(|byte| *byte == b'\n').filter(|l| !l.is_empty()) {
             let line = serde_json::from_slice(line);
-            lines.push(line.map_err(|e| ViewError(format!("a line of an export: {e}")))?);
+            lines.push(line.map_err(|e| ViewError(format!("invalid export line: {e}")))?);
         }
     }
     Ok(lines)
@@ -98,12 +98,13 @@ fn values(lines: &[Line]) -> Option<String> {
     declared.iter().find_map(|derived| {
         lists.iter().find_map(|(list, (items, serials))| {
             let Some(expected) = expected(derived, *items, *serials) else {
-                return Some(format!("nobody knows what {derived} is to be"));
+                return Some(format!("the checker has no formula for {derived}"));
             };
             let is = cells.get(&(derived.as_str(), list.clone())).copied();
-            let told = is.flatten().unwrap_or("nothing");
-            (told != expected.to_string())
-                .then(|| format!("{derived} of list {list} holds {told}; its rows say {expected}"))
+            let found = is.flatten().unwrap_or("nothing");
+            (found != expected.to_string()).then(|| {
+                format!("{derived} of list {list} holds {found}, but its rows give {expected}")
+            })
         })
     })
 }
@@ -155,8 +156,8 @@ mod tests {
             (2, "3000009", "both"),
         ] {
             let mut view = database(number);
-            let whole: Arc<dyn View> = Arc::new(view.clone());
-            assert_eq!(judge(&whole), None, "application {number}");
+            let intact: Arc<dyn View> = Arc::new(view.clone());
+            assert_eq!(judge(&intact), None, "application {number}");
             let mut patch = PatchBuilder::new();
             for space in [Space::Data, Space::Cells] {
                 let all = std::ops::Bound::Unbounded;
@@ -170,11 +171,11 @@ mod tests {
                     true
                 };
                 let forward = flower_engine::Direction::Forward;
-                whole.scan(space, all, all, forward, every).unwrap();
+                intact.scan(space, all, all, forward, every).unwrap();
             }
             view.apply(&patch.seal());
-            let told = judge(&(Arc::new(view) as Arc<dyn View>)).unwrap();
-            assert!(told.starts_with(&format!("{derived} of list")), "{told}");
+            let found = judge(&(Arc::new(view) as Arc<dyn View>)).unwrap();
+            assert!(found.starts_with(&format!("{derived} of list")), "{found}");
         }
     }
 }

@@ -20,7 +20,7 @@ impl Leaders {
         let above = seen.range(member..).next();
         let why = above.map(|(id, at)| {
             format!(
-                "{member} at {host} leads term {term} after {id} at {at} did, which is above it"
+                "{member} at {host} leads term {term} after {id} at {at} did, whose id is higher"
             )
         });
         seen.insert(member, host.to_owned());
@@ -47,7 +47,7 @@ mod tests {
         assert_eq!(
             leaders.see("a", MemberId(2), 3),
             None,
-            "it has not heard yet"
+            "it has not learned of its successor yet"
         );
         assert!(leaders.see("b", MemberId(1), 3).is_some());
         assert_eq!(leaders.count(), 2);

@@ -10,7 +10,7 @@ use flower_api::{MemberId, report::Configuration};
 /// The observed history of all members.
 #[derive(Default)]
 pub struct Members {
-    lives: BTreeMap<MemberId, (String, u64)>,
+    volumes: BTreeMap<MemberId, (String, u64)>,
     /// Version of the newest committed configuration.
     version: (u64, u64),
     present: BTreeSet<MemberId>,
@@ -24,11 +24,11 @@ impl Members {
     /// Records that a member runs on the `volume`-th volume of a host.
     pub fn lives(&mut self, member: MemberId, host: &str, volume: u64) -> Option<String> {
         let here = (host.to_owned(), volume);
-        let life = self.lives.entry(member).or_insert_with(|| here.clone());
-        (*life != here).then(|| {
+        let volume_of = self.volumes.entry(member).or_insert_with(|| here.clone());
+        (*volume_of != here).then(|| {
             format!(
-                "member {member} lived on volume {} of {} and lives on volume {volume} of {host}",
-                life.1, life.0
+                "member {member} was on volume {} of {} and is now on volume {volume} of {host}",
+                volume_of.1, volume_of.0
             )
         })
     }
@@ -43,7 +43,7 @@ impl Members {
     pub fn configured(
         &mut self,
         configuration: &Configuration,
-        whole: &dyn Fn(&str, u64) -> bool,
+        intact: &dyn Fn(&str, u64) -> bool,
     ) -> Option<String> {
         let version = (configuration.version.term, configuration.version.index);
         if version <= self.version {
@@ -61,8 +61,8 @@ impl Members {
             ));
         }
         let has_data = |member: &&MemberId| {
-            let life = self.lives.get(member);
-            life.is_none_or(|(host, volume)| whole(host, *volume))
+            let volume_of = self.volumes.get(member);
+            volume_of.is_none_or(|(host, volume)| intact(host, *volume))
         };
         let short = configuration
             .voters
@@ -112,27 +112,30 @@ mod tests {
                 .map(|id| (MemberId(*id), String::new()))
                 .collect(),
         };
-        let whole = |_: &str, _: u64| true;
+        let intact = |_: &str, _: u64| true;
         members.hears(MemberId(3));
         assert_eq!(
-            members.configured(&configuration(1, &[1, 2, 3, 5]), &whole),
+            members.configured(&configuration(1, &[1, 2, 3, 5]), &intact),
             None
         );
-        assert_eq!(members.configured(&configuration(2, &[1, 2]), &whole), None);
         assert_eq!(
-            members.configured(&configuration(1, &[1, 2, 3]), &whole),
+            members.configured(&configuration(2, &[1, 2]), &intact),
+            None
+        );
+        assert_eq!(
+            members.configured(&configuration(1, &[1, 2, 3]), &intact),
             None,
-            "old news"
+            "an outdated configuration"
         );
         let deaf = configuration(3, &[1, 2, 4, 5]);
         assert_eq!(
-            members.configured(&deaf, &whole),
+            members.configured(&deaf, &intact),
             None,
-            "5 heard of nothing"
+            "5 never learned of its membership"
         );
         assert!(
             members
-                .configured(&configuration(4, &[1, 2, 3, 4]), &whole)
+                .configured(&configuration(4, &[1, 2, 3, 4]), &intact)
                 .is_some()
         );
     }

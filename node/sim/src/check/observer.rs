@@ -33,10 +33,10 @@ pub struct Observer {
     /// Generation of the FlowerCluster that the group last acted for.
     pub generation: i64,
     /// The last configuration seen on each host. Reports are requested only when it changes.
-    looked: BTreeMap<String, u64>,
+    last_index: BTreeMap<String, u64>,
     steps: u64,
     /// Coverage counters that nodes reported.
-    told: BTreeMap<&'static str, u64>,
+    coverage: BTreeMap<&'static str, u64>,
 }
 
 impl Observer {
@@ -54,10 +54,12 @@ impl Observer {
                 if let Some(why) = &live.broken
                     && place.is_some_and(|place| !place.rotten)
                 {
-                    return Some(format!("{host}: its data broke by itself: {why}"));
+                    return Some(format!(
+                        "{host}: its data is broken without an injected fault: {why}"
+                    ));
                 }
-                self.look_at(world, &host, &live, volume)
-                    .or_else(|| bound(world, &host, &live, steps))
+                self.sample_node(world, &host, &live, volume)
+                    .or_else(|| check_bounds(world, &host, &live, steps))
             })
     }
 
@@ -90,7 +92,7 @@ impl Observer {
 
     /// States that were reached.
     pub fn reached(&self) -> BTreeMap<&'static str, u64> {
-        let mut reached = self.told.clone();
+        let mut reached = self.coverage.clone();
         let changes = self.leaders.count().saturating_sub(1) as u64;
         let removed = self.members.removed() as u64;
         let replaced = self.apps.len().saturating_sub(1) as u64;
@@ -108,7 +110,7 @@ impl Observer {
     }
 
     /// Tracks whether an application is being backfilled.
-    fn look_at_applications(&mut self, view: &dyn View) -> bool {
+    fn sample_deployments(&mut self, view: &dyn View) -> bool {
         let active = deploy::active(view).ok().flatten();
         self.apps.extend(active.map(|(hash, ..)| hash));
         let newest = deploy::newest(view).ok().flatten();
@@ -120,7 +122,13 @@ impl Observer {
         matches!(deploy::pending(view), Ok(Some(_)))
     }
 
-    fn look_at(&mut self, world: &World, host: &str, live: &Live, volume: u64) -> Option<String> {
+    fn sample_node(
+        &mut self,
+        world: &World,
+        host: &str,
+        live: &Live,
+        volume: u64,
+    ) -> Option<String> {
         let steps = self.steps;
         if let Some(member) = live.member
             && let Some(why) = self.members.lives(member, host, volume)
@@ -136,9 +144,9 @@ impl Observer {
         }
         let view = consensus.view();
         let position = view.applied()?;
-        let before = self.looked.get(host).copied();
+        let before = self.last_index.get(host).copied();
         if before != Some(position.index) {
-            self.looked.insert(host.to_owned(), position.index);
+            self.last_index.insert(host.to_owned(), position.index);
             if let Some(why) = self.states.see(host, position, view.checksum()) {
                 return Some(why);
             }
@@ -149,7 +157,7 @@ impl Observer {
             let report = consensus.report();
             let positions = report.positions;
             let disk = consensus.disk();
-            let building = self.look_at_applications(&*view);
+            let building = self.sample_deployments(&*view);
             for (state, reached) in [
                 ("deployment built", building),
                 ("volume without room", disk.free_bytes < disk.reserve_bytes),
@@ -158,16 +166,16 @@ impl Observer {
                 ("log replayed on start", report.replayed_entries > 0),
             ] {
                 if reached {
-                    self.told.insert(state, 1);
+                    self.coverage.insert(state, 1);
                 }
             }
             let configuration = report.configuration?;
             if configuration.committed {
-                let whole = |host: &str, volume: u64| {
+                let intact = |host: &str, volume: u64| {
                     let place = world.places.get(host);
                     place.is_some_and(|place| place.volumes == volume && !place.rotten)
                 };
-                return self.members.configured(&configuration, &whole);
+                return self.members.configured(&configuration, &intact);
             }
         }
         None
@@ -175,7 +183,7 @@ impl Observer {
 }
 
 /// Periodically checks a node's resource bounds.
-fn bound(world: &World, host: &str, live: &Live, steps: u64) -> Option<String> {
+fn check_bounds(world: &World, host: &str, live: &Live, steps: u64) -> Option<String> {
     let consensus = live
         .consensus
         .as_ref()

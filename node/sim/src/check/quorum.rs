@@ -11,7 +11,7 @@ use std::{
 use flower_api::MemberId;
 
 /// Time within which the operator must notice that a voter went down or came up.
-const NOTICED: Duration = Duration::from_secs(5);
+const DETECTION_TIME: Duration = Duration::from_secs(5);
 
 /// When each member went down or came up, and the objects that the operator has deleted.
 #[derive(Default)]
@@ -61,20 +61,20 @@ impl Quorum {
         let runs = self
             .up
             .get(&member)
-            .is_some_and(|since| now - *since > NOTICED);
+            .is_some_and(|since| now - *since > DETECTION_TIME);
         if !self.ended.insert(uid.to_owned()) || !runs {
             return None;
         }
         let is_there = |other: &&MemberId| {
             let since = self.down.get(other);
-            **other != member && since.is_none_or(|since| now - *since <= NOTICED)
+            **other != member && since.is_none_or(|since| now - *since <= DETECTION_TIME)
         };
         let worse = voters.iter().find(|set| {
             let rest = set.iter().filter(is_there).count();
             set.len() > 1 && set.contains(&member) && rest * 2 <= set.len()
         })?;
         Some(format!(
-            "the operator ends voter {member} of {worse:?} while these are down: {:?}",
+            "the operator stops voter {member} of {worse:?} while these are down: {:?}",
             self.down
         ))
     }

@@ -16,7 +16,7 @@ const MIB: u64 = 1 << 20;
 const RESERVE: u64 = 64 * MIB;
 
 /// Starts a snapshot transfer to a slow member. Returns the leader and that member.
-fn slow_image(stage: &mut Stage) -> Result<(String, String), String> {
+fn slow_snapshot(stage: &mut Stage) -> Result<(String, String), String> {
     let away = stage.followers()[0].clone();
     stage.world.crash(&away, true);
     stage.pass(Duration::from_secs(30), |_| false)?;
@@ -31,7 +31,7 @@ fn slow_image(stage: &mut Stage) -> Result<(String, String), String> {
     stage.world.places[&away].controls.set_slow(6_000);
     match begun {
         true => Ok((stage.leader(), away)),
-        false => Err(format!("{away} is sent no image")),
+        false => Err(format!("{away} is sent no snapshot")),
     }
 }
 
@@ -61,7 +61,7 @@ fn outgrown(seed: u64) -> Result<(), String> {
             ..NodeLimits::small_log()
         },
     );
-    let (leader, away) = slow_image(&mut stage)?;
+    let (leader, away) = slow_snapshot(&mut stage)?;
     let disk = stage.world.places[&leader].disk.clone();
     disk.set_capacity(disk.used() + RESERVE + 6 * MIB);
     overwrite(&mut stage);
@@ -71,7 +71,7 @@ fn outgrown(seed: u64) -> Result<(), String> {
     stage.catches_up(&away)?;
     stage.world.same_state(&hosts());
     match stage.report(&away).images_received {
-        0 => Err(format!("{away} came back without an image")),
+        0 => Err(format!("{away} came back without a snapshot")),
         _ => Ok(()),
     }
 }
@@ -85,7 +85,7 @@ fn a_view_held_for_a_snapshot_does_not_fill_the_leaders_volume() {
 /// The log retained during a snapshot transfer is purged incrementally.
 fn parts(seed: u64) -> Result<(), String> {
     let mut stage = Stage::with(seed, NodeLimits::small_log());
-    let (leader, _) = slow_image(&mut stage)?;
+    let (leader, _) = slow_snapshot(&mut stage)?;
     let live = stage.world.node(&leader);
     let first = purged(live.clone()).unwrap_or(0);
     let (last, most) = (Cell::new(first), Cell::new(0));
@@ -99,7 +99,7 @@ fn parts(seed: u64) -> Result<(), String> {
     println!("{all} entries purged, {most} at once");
     match all > 200 && most * 4 < all {
         true => Ok(()),
-        false => Err(format!("of {all} entries {most} were given up at once")),
+        false => Err(format!("of {all} entries {most} were purged at once")),
     }
 }
 

@@ -38,7 +38,7 @@ fn traces(world: &mut World) -> Vec<u64> {
 
 /// Waits for the member on `host` to report broken data, restarting its process whenever it exits.
 /// Returns `None` if the member serves normally instead.
-fn found_out(world: &mut World, host: &str) -> Option<String> {
+fn detected(world: &mut World, host: &str) -> Option<String> {
     let until = world.elapsed() + Duration::from_secs(30);
     while world.elapsed() < until {
         world.step().unwrap();
@@ -58,7 +58,7 @@ fn found_out(world: &mut World, host: &str) -> Option<String> {
 fn kind(why: Option<&str>) -> &'static str {
     match why {
         None => "it kept everything",
-        Some(why) if why.contains("acknowledged the log up to") => "told by the leader",
+        Some(why) if why.contains("acknowledged the log up to") => "reported by the leader",
         Some(why) if why.contains("synced writes were lost") => "state ahead of the log",
         Some(_) => "damaged files",
     }
@@ -78,7 +78,7 @@ fn scenario(seed: u64) -> &'static str {
     world.script(|name, audit| async move { Cluster::new(&name, &audit).form(&hosts()).await });
     write(&mut world, 1..=15);
     world.same_state(&hosts());
-    let leader = world.until("one leads", |world| world.leader());
+    let leader = world.until("there is one leader", |world| world.leader());
     let liar = hosts().into_iter().find(|host| *host != leader).unwrap();
     world.places[&liar].disk.lie_about_syncs(true);
     write(&mut world, 16..=40);
@@ -86,7 +86,7 @@ fn scenario(seed: u64) -> &'static str {
     world.crash(&liar, true);
     world.places[&liar].disk.lie_about_syncs(false);
     world.start(&liar);
-    let why = found_out(&mut world, &liar);
+    let why = detected(&mut world, &liar);
     if why.is_some() {
         let host = liar.clone();
         let report = world.script(|name, audit| async move {
@@ -124,7 +124,7 @@ fn a_disk_that_drops_flushes_is_detected() {
             .or_default() += 1;
     }
     println!("{found:?}");
-    for kind in ["told by the leader", "damaged files"] {
+    for kind in ["reported by the leader", "damaged files"] {
         assert!(found.contains_key(kind), "{kind}: {found:?}");
     }
 }

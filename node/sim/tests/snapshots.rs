@@ -28,11 +28,11 @@ fn sender(stage: &mut Stage, host: &str) -> Result<String, String> {
         (receiver == host).then_some(sender)
     };
     stage.pass(Duration::from_secs(20), |world| sender(world).is_some())?;
-    sender(&stage.world).ok_or_else(|| format!("{host} is sent no image"))
+    sender(&stage.world).ok_or_else(|| format!("{host} is sent no snapshot"))
 }
 
 /// Keeps a member down for longer than its log is retained, while the others take writes.
-fn miss_much(stage: &mut Stage) -> Result<String, String> {
+fn fall_behind(stage: &mut Stage) -> Result<String, String> {
     let away = stage.followers()[0].clone();
     stage.world.crash(&away, true);
     stage.pass(Duration::from_secs(30), |_| false)?;
@@ -43,10 +43,10 @@ fn miss_much(stage: &mut Stage) -> Result<String, String> {
 
 /// Crashes the receiver and then the sender, each at `after` into a transfer. Returns the numbers
 /// of transfers that lost their receiver and their sender.
-fn cut_off(seed: u64, after: Duration) -> Result<[u64; 2], String> {
+fn interrupt_transfer(seed: u64, after: Duration) -> Result<[u64; 2], String> {
     sabotage::take_reached();
     let mut stage = Stage::with(seed, NodeLimits::small_log());
-    let away = miss_much(&mut stage)?;
+    let away = fall_behind(&mut stage)?;
     stage.world.places[&away].controls.set_slow(300);
     stage.world.start(&away);
     sender(&mut stage, &away)?;
@@ -62,7 +62,7 @@ fn cut_off(seed: u64, after: Duration) -> Result<[u64; 2], String> {
     stage.world.same_state(&hosts());
     stage.all_there(60)?;
     if stage.report(&away).images_received == 0 {
-        return Err(format!("{away} came back without an image"));
+        return Err(format!("{away} came back without a snapshot"));
     }
     let reached = sabotage::take_reached();
     let lost = ["image lost its receiver", "image lost its sender"];
@@ -74,32 +74,32 @@ fn an_interrupted_snapshot_transfer_is_retried() {
     let mut cut = [0, 0];
     for (seed, after) in [0, 20, 60, 120, 250, 500].into_iter().enumerate() {
         let after = Duration::from_millis(after);
-        let told = entropy::with_seed(seed as u64, move || cut_off(seed as u64, after));
+        let told = entropy::with_seed(seed as u64, move || interrupt_transfer(seed as u64, after));
         let told = told.unwrap_or_else(|why| panic!("seed {seed}, after {after:?}: {why}"));
         cut = [cut[0] + told[0], cut[1] + told[1]];
     }
     assert!(
         cut.iter().all(|times| *times >= 4),
-        "{cut:?} images lost their receiver and their sender"
+        "{cut:?} snapshots lost their receiver and their sender"
     );
 }
 
 /// A member returns with a volume that has room for log entries but not for a snapshot.
 fn does_not_fit(seed: u64) -> Result<(), String> {
     let mut stage = Stage::with(seed, NodeLimits::small_log());
-    let away = miss_much(&mut stage)?;
+    let away = fall_behind(&mut stage)?;
     let disk = stage.world.places[&away].disk.clone();
     disk.set_capacity(disk.used() + (40 << 20));
     stage.world.start(&away);
     if arrives(&mut stage, &away)? {
-        return Err(format!("{away} takes an image into its reserve"));
+        return Err(format!("{away} uses its reserve for a snapshot"));
     }
     disk.set_capacity(1 << 30);
     stage.catches_up(&away)?;
     stage.world.same_state(&hosts());
     stage.all_there(60)?;
     match stage.report(&away).images_received {
-        0 => Err(format!("{away} came back without an image")),
+        0 => Err(format!("{away} came back without a snapshot")),
         _ => Ok(()),
     }
 }

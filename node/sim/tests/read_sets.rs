@@ -52,10 +52,14 @@ fn places(seed: u64, broken: Option<Break>) -> Vec<u64> {
 fn a_shared_range_read_serializes_mutations() {
     let all: Vec<u64> = (1..=APPENDS).collect();
     for seed in 1..=3 {
-        assert_eq!(places(seed, None), all, "seed {seed}: each has its own");
+        assert_eq!(
+            places(seed, None),
+            all,
+            "seed {seed}: positions are distinct"
+        );
     }
     // Without the range in the read set, the check fails.
     let forgets = Some(Break::CertificateForgetsRange);
     let caught = (1..=3).any(|seed| places(seed, forgets) != all);
-    assert!(caught, "a certificate without ranges is not noticed");
+    assert!(caught, "a read set without ranges is not detected");
 }
