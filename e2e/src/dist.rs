@@ -1,6 +1,7 @@
 //! `cargo e2e dist`: builds the files of a release. See docs/contributing.md#making-a-release.
 
 use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -96,11 +97,12 @@ pub fn chart_name(chart: &str) -> String {
 /// Builds a release and lists its files.
 pub async fn execute(paths: &Paths, options: &Options) -> Result<()> {
     let release = build(paths, options.binaries.as_deref()).await?;
+    let mut stdout = std::io::stdout();
     match options.output {
-        Output::Json => println!("{}", serde_json::to_string_pretty(&release)?),
+        Output::Json => writeln!(stdout, "{}", serde_json::to_string_pretty(&release)?)?,
         Output::Text => {
             for file in &release.files {
-                println!("{}", release.folder.join(&file.name).display());
+                writeln!(stdout, "{}", release.folder.join(&file.name).display())?;
             }
         }
     }
