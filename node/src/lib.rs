@@ -10,7 +10,7 @@ pub use {
         env,
         host::{self, cgroup, footprint},
         metrics,
-        net::{dial, forward, share},
+        net::{dial, forward},
         partition::{
             self,
             read::{self, query, watch},
@@ -21,6 +21,7 @@ pub use {
         workers,
     },
     group::{deploy, explain, export, import, service},
+    net::share,
 };
 
 #[doc(hidden)]
@@ -48,7 +49,13 @@ pub mod http {
 
 #[doc(hidden)]
 pub mod net {
-    pub use flower_server::{env::tls, net::*};
+    pub use flower_server::{
+        env::tls,
+        net::{dial, forward},
+    };
+    pub mod share {
+        pub use flower_server::net::permit::MemoryPermit as Share;
+    }
 }
 
 #[doc(hidden)]

@@ -86,15 +86,15 @@ async fn complete(target: &AdminTarget, call: &TakeBackup) -> Result<Job, Failur
         },
         0,
     );
-    let mut heard = Instant::now();
+    let mut last_response = Instant::now();
     while job.phase == Phase::Running {
         bar.set_length(job.total_bytes.max(1));
         bar.set_position(job.done_bytes);
         tokio::time::sleep(POLL_INTERVAL).await;
         match client.backup(&at, call).await {
-            Ok(polled) => (job, heard) = (polled, Instant::now()),
+            Ok(polled) => (job, last_response) = (polled, Instant::now()),
             Err(AdminError::Refused(_) | AdminError::Unreachable { .. })
-                if heard.elapsed() < FAILOVER_TIMEOUT => {}
+                if last_response.elapsed() < FAILOVER_TIMEOUT => {}
             Err(error) => return Err(error.into()),
         }
     }

@@ -35,11 +35,11 @@ pub(super) fn bench(args: BenchArgs, output: Output) -> Result<(), Failure> {
     }
     let mut command = Command::new(&program);
     command.args(&args.args);
-    let told = args
+    let has_format = args
         .args
         .iter()
         .any(|arg| arg.to_string_lossy().starts_with("--output"));
-    if output == Output::Json && !told {
+    if output == Output::Json && !has_format {
         command.args(["--output", "json"]);
     }
     let error = command.exec();

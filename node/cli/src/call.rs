@@ -1,5 +1,5 @@
 //! `flower call` and `flower query`. A mutation is retried under the same key until its outcome is
-//! known. The pure function [`judge`] classifies each response.
+//! known. The pure function [`classify`] classifies each response.
 
 use std::time::{Duration, Instant};
 
@@ -78,7 +78,7 @@ enum Verdict {
 }
 
 /// Classifies one attempt.
-fn judge(attempt: &Result<BufferedResponse, NoAnswer>) -> Verdict {
+fn classify(attempt: &Result<BufferedResponse, NoAnswer>) -> Verdict {
     let answer = match attempt {
         Ok(answer) => answer,
         Err(lost @ NoAnswer::Lost { .. }) => return Verdict::Unknown(lost.to_string()),
@@ -137,7 +137,7 @@ async fn persist(
         let attempt = api
             .send(Method::POST, path, headers, body, left.min(ATTEMPT))
             .await;
-        let (patience, failure) = match judge(&attempt) {
+        let (retry_limit, failure) = match classify(&attempt) {
             Verdict::Done => return attempt.map_err(Failure::from),
             Verdict::Final(problem) => {
                 return Err(match doubt.filter(|_| key.is_some()) {
@@ -154,8 +154,8 @@ async fn persist(
                 (limit, unknown(&why))
             }
         };
-        let patience = if doubt.is_some() { limit } else { patience };
-        if start.elapsed() + PAUSE >= patience {
+        let retry_limit = if doubt.is_some() { limit } else { retry_limit };
+        if start.elapsed() + PAUSE >= retry_limit {
             return Err(doubt.map_or(failure, |why| unknown(&why)));
         }
         tokio::time::sleep(PAUSE).await;
@@ -301,44 +301,47 @@ mod tests {
     #[test]
     fn classifies_each_response() {
         let problem = |status, code: &str| Problem::new(status, code, "t", "d");
-        assert_eq!(judge(&answered(200, None)), Verdict::Done);
+        assert_eq!(classify(&answered(200, None)), Verdict::Done);
         let fault = problem(409, "fault:sold-out");
         assert_eq!(
-            judge(&answered(409, Some(fault.clone()))),
+            classify(&answered(409, Some(fault.clone()))),
             Verdict::Final(fault.into())
         );
         let busy = problem(429, code::OVERLOADED).retryable();
         assert_eq!(
-            judge(&answered(429, Some(busy.clone()))),
+            classify(&answered(429, Some(busy.clone()))),
             Verdict::Again(busy.into())
         );
         let expired = problem(410, code::KEY_EXPIRED).unknown();
         assert_eq!(
-            judge(&answered(410, Some(expired.clone()))),
+            classify(&answered(410, Some(expired.clone()))),
             Verdict::Final(expired.into())
         );
         let nothing = problem(503, code::NO_APPLICATION).retryable();
-        let verdict = judge(&answered(503, Some(nothing.clone())));
+        let verdict = classify(&answered(503, Some(nothing.clone())));
         assert_eq!(verdict, Verdict::Final(nothing.into()));
         let unknown = |verdict| matches!(verdict, Verdict::Unknown(_));
-        assert!(unknown(judge(&answered(
+        assert!(unknown(classify(&answered(
             504,
             Some(problem(504, code::TIMEOUT).unknown())
         ))));
         assert!(
-            unknown(judge(&answered(502, None))),
+            unknown(classify(&answered(502, None))),
             "a proxy's response leaves the outcome unknown"
         );
         let lost = NoAnswer::Lost {
             url: "u".into(),
             why: "w".into(),
         };
-        assert!(unknown(judge(&Err(lost))));
+        assert!(unknown(classify(&Err(lost))));
         let not_sent = NoAnswer::NotSent {
             url: "u".into(),
             why: "w".into(),
         };
-        assert_eq!(judge(&Err(not_sent.clone())), Verdict::NotReached(not_sent));
+        assert_eq!(
+            classify(&Err(not_sent.clone())),
+            Verdict::NotReached(not_sent)
+        );
     }
 
     #[test]
@@ -384,8 +387,8 @@ mod tests {
             (Some("k"), 422, code::KEY_REUSED, exit::REFUSED),
             (None, 401, code::UNAUTHENTICATED, exit::REFUSED),
         ] {
-            let told = after_a_lost_answer(key, Problem::new(status, code, "t", "d")).await;
-            assert_eq!(told.code(), expected, "{code} {key:?}");
+            let failure = after_a_lost_answer(key, Problem::new(status, code, "t", "d")).await;
+            assert_eq!(failure.code(), expected, "{code} {key:?}");
         }
     }
 

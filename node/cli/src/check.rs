@@ -99,7 +99,7 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
         (0, None, _) => Ok(()),
         // The report already contains the error.
         (0, _, Output::Json) => Err(Failure::here("")),
-        (_, _, Output::Json) => Err(Failure::told()),
+        (_, _, Output::Json) => Err(Failure::already_reported()),
         (0, Some(wrong), Output::Text) => Err(Failure::here(wrong)),
         (many, _, Output::Text) => Err(Failure::refused(format!(
             "{many} of these changes may lose data: the deployment will be rejected if existing \

@@ -25,7 +25,7 @@ use super::{
 /// Polling interval for a backfill.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// How long to retry an unresponsive node, since a backfill can outlast a restart.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Args)]
 pub(super) struct DeployArgs {
@@ -141,13 +141,13 @@ pub(crate) async fn built(
     client: &AdminClient,
     at: &Endpoint,
     hash: &str,
-    mut tell: impl FnMut(&BuildInfo),
+    mut on_progress: impl FnMut(&BuildInfo),
 ) -> Result<Result<(), String>, AdminError> {
     let mut answered = Instant::now();
     loop {
         let found = match client.deployment(at).await {
             Ok(found) => found,
-            Err(error) if may_pass(&error) && answered.elapsed() < PATIENCE => {
+            Err(error) if may_pass(&error) && answered.elapsed() < RETRY_TIMEOUT => {
                 tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             }
@@ -158,7 +158,7 @@ pub(crate) async fn built(
             return Ok(Err("no deployment is active".to_owned()));
         };
         match (found.build, found.failed_build) {
-            (Some(build), _) if build.hash == hash && build.stage.is_none() => tell(&build),
+            (Some(build), _) if build.hash == hash && build.stage.is_none() => on_progress(&build),
             _ if found.hash == hash => return Ok(Ok(())),
             (None, Some(failed)) if failed.hash == hash => {
                 return Ok(Err(format!(

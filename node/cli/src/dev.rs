@@ -35,12 +35,12 @@ mod clock;
 mod cluster;
 mod form;
 mod layout;
-mod say;
+mod reporter;
 mod watch;
 
 use clock::TestClock;
 use layout::{Layout, Size};
-use say::Say;
+use reporter::Reporter;
 
 /// A modest default, since a development machine runs other programs too.
 const MEMORY_BYTES: u64 = 512 * MIB;
@@ -71,17 +71,17 @@ pub fn run(args: DevArgs, json: bool) -> ExitCode {
 
 /// Runs a node or a cluster until Ctrl-C.
 pub(crate) fn run_with(args: &DevArgs, options: Options, json: bool) -> ExitCode {
-    let say = Say::new(json);
-    match start(args, options, &say) {
+    let reporter = Reporter::new(json);
+    match start(args, options, &reporter) {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            say.failed(&why);
+            reporter.failed(&why);
             ExitCode::from(crate::exit::FAILED)
         }
     }
 }
 
-fn start(args: &DevArgs, options: Options, say: &Say) -> Result<(), String> {
+fn start(args: &DevArgs, options: Options, reporter: &Reporter) -> Result<(), String> {
     let layout = Layout::choose(args, options.size)?;
     bundle::read_entry(&args.app)?;
     let (_temporary, data) = match &args.data {
@@ -99,12 +99,12 @@ fn start(args: &DevArgs, options: Options, say: &Say) -> Result<(), String> {
     };
     let (config, given) = settings(&data, args.port, environment(), &Host::default())?;
     if let Some(layout) = layout {
-        return runtime()?.block_on(cluster::session(args, layout, &config, say));
+        return runtime()?.block_on(cluster::session(args, layout, &config, reporter));
     }
     logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
     let prepared = Prepared::new(config, Host::default())?;
     abort_on_panic();
-    runtime()?.block_on(session(args, options, prepared, &given, say))
+    runtime()?.block_on(session(args, options, prepared, &given, reporter))
 }
 
 /// The settings that make this a single local node are fixed. The environment may set the rest.
@@ -179,7 +179,7 @@ async fn session(
     options: Options,
     prepared: Prepared,
     given: &Given,
-    say: &Say,
+    reporter: &Reporter,
 ) -> Result<(), String> {
     let ports = prepared.config.ports;
     check_ports(ports.client..=ports.admin)?;
@@ -201,16 +201,16 @@ async fn session(
     let work = async {
         dev.lead().await?;
         let Some((clock, service)) = clock.zip(running.service()) else {
-            return dev.work(args.data.as_ref(), say).await;
+            return dev.work(args.data.as_ref(), reporter).await;
         };
-        say.started(&dev.app, &dev.url, &dev.admin.0, None);
+        reporter.started(&dev.app, &dev.url, &dev.admin.0, None);
         if !dev
-            .deploy(bundle::read(&dev.app)?, &dev.url, false, say)
+            .deploy(bundle::read(&dev.app)?, &dev.url, false, reporter)
             .await
         {
             return Err("the application was not deployed".to_owned());
         }
-        clock.serve(&service.consensus, say).await;
+        clock.serve(&service.consensus, reporter).await;
         Ok(())
     };
     let worked = tokio::select! {
@@ -218,7 +218,7 @@ async fn session(
         _ = signals.next() => Ok(()),
         fatal = tasks.fatal() => Err(fatal.to_string()),
     };
-    say.stopping();
+    reporter.stopping();
     let stopped = running.stop().await.map_err(|e| e.to_string());
     worked.and(stopped)
 }
@@ -250,54 +250,54 @@ impl Dev {
         }
     }
 
-    async fn work(&self, data: Option<&PathBuf>, say: &Say) -> Result<(), String> {
+    async fn work(&self, data: Option<&PathBuf>, reporter: &Reporter) -> Result<(), String> {
         let url = &self.url;
         let mut builds = watch::Builds::of(&self.app);
-        say.started(&self.app, url, &self.admin.0, data);
+        reporter.started(&self.app, url, &self.admin.0, data);
         let mut hinted = false;
         loop {
             match builds.next().await {
-                Ok(source) => hinted |= self.deploy(source, url, !hinted, say).await,
-                Err(why) => say.failed(&why),
+                Ok(source) => hinted |= self.deploy(source, url, !hinted, reporter).await,
+                Err(why) => reporter.failed(&why),
             }
         }
     }
 
     /// Deploys; true when it was accepted.
-    async fn deploy(&self, source: String, url: &str, hint: bool, say: &Say) -> bool {
+    async fn deploy(&self, source: String, url: &str, hint: bool, reporter: &Reporter) -> bool {
         let call = Deploy {
             fence: bundle::manual_fence(),
             source: source.clone(),
             managed_by: None,
         };
-        match self.active(&call, say).await {
+        match self.active(&call, reporter).await {
             Ok(deployed) => {
-                say.deployed(&self.app, &deployed);
+                reporter.deployed(&self.app, &deployed);
                 let limits = self.limits;
                 let look = move || bundle::inspect_bundle(&source, &limits);
                 let looked = tokio::task::spawn_blocking(look).await;
                 if let Some((manifest, found)) = looked.ok().flatten() {
-                    say.found(&self.app, &bundle::errors(&found), &found.advice);
+                    reporter.found(&self.app, &bundle::errors(&found), &found.advice);
                     if hint {
-                        say.hints(url, &manifest);
+                        reporter.hints(url, &manifest);
                     }
                 }
                 true
             }
             Err(Refusal::Call(refused)) => {
                 let before = self.client.deployment(&self.admin).await;
-                say.refused(&self.app, &refused, !matches!(before, Ok(None)));
+                reporter.refused(&self.app, &refused, !matches!(before, Ok(None)));
                 false
             }
             Err(Refusal::Build(why)) => {
-                say.failed(&format!("{}: {why}", self.app.display()));
+                reporter.failed(&format!("{}: {why}", self.app.display()));
                 false
             }
         }
     }
 
     /// Deploys, and waits until the deployment is active.
-    async fn active(&self, call: &Deploy, say: &Say) -> Result<Deployed, Refusal> {
+    async fn active(&self, call: &Deploy, reporter: &Reporter) -> Result<Deployed, Refusal> {
         let post = || deploy::post(&self.client, &self.admin, path::DEPLOY, call);
         let error = match post().await {
             Ok(deployed) => return Ok(deployed),
@@ -306,8 +306,8 @@ impl Dev {
         let Some(deployed) = deploy::begun(&error) else {
             return Err(Refusal::Call(error));
         };
-        let tell = |build: &BuildInfo| say.building(&self.app, build);
-        let ended = deploy::built(&self.client, &self.admin, &deployed.hash, tell).await;
+        let on_progress = |build: &BuildInfo| reporter.building(&self.app, build);
+        let ended = deploy::built(&self.client, &self.admin, &deployed.hash, on_progress).await;
         ended.map_err(Refusal::Call)?.map_err(Refusal::Build)?;
         // Named partitions switch after `_`. Repeating the request waits for them.
         while let Err(error) = post().await {
@@ -320,8 +320,8 @@ impl Dev {
 
     /// Bootstraps a single-member group if necessary, and waits until the node leads.
     async fn lead(&self) -> Result<(), String> {
-        let told = |e: AdminError| e.to_string();
-        let report = self.client.report(&self.admin).await.map_err(told)?;
+        let describe = |e: AdminError| e.to_string();
+        let report = self.client.report(&self.admin).await.map_err(describe)?;
         match (report.identity.lifecycle, report.identity.member) {
             (Lifecycle::Uninitialized, Some(member)) => {
                 let call = Bootstrap {
@@ -335,7 +335,7 @@ impl Dev {
                 self.client
                     .bootstrap(&self.admin, &call)
                     .await
-                    .map_err(told)?;
+                    .map_err(describe)?;
             }
             (Lifecycle::Broken, _) => {
                 let why = report.identity.broken.unwrap_or_default();

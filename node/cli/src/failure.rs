@@ -51,7 +51,7 @@ impl Failure {
     }
 
     /// A rejection whose reason has already been printed.
-    pub(super) fn told() -> Self {
+    pub(super) fn already_reported() -> Self {
         Self::refused("")
     }
 

@@ -76,7 +76,7 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         client,
         at,
         import: whole.end.sha256.clone(),
-        patience: Duration::from_secs(args.timeout),
+        retry_limit: Duration::from_secs(args.timeout),
         bar: ProgressBar::new_spinner().with_style(style()),
     };
     let (client, at, partition) = (&sender.client, &sender.at, args.at.partition());
@@ -86,7 +86,7 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     let warning = if partition == PartitionId::ROOT {
         application::after_root_import(client, at, before.map(|active| active.hash)).await
     } else {
-        let switch = application::after_named_import(client, at, &partition, sender.patience);
+        let switch = application::after_named_import(client, at, &partition, sender.retry_limit);
         progress::showing("deploying the cluster's application", switch).await
     };
     if let Some(warning) = &warning {
@@ -161,7 +161,7 @@ struct Sender {
     client: AdminClient,
     at: Endpoint,
     import: String,
-    patience: Duration,
+    retry_limit: Duration,
     bar: ProgressBar,
 }
 
@@ -287,11 +287,11 @@ impl Sender {
                 AdminError::Garbled { .. } => false,
             };
             // Report a wrong address soon.
-            let patience = match (&error, step) {
+            let retry_limit = match (&error, step) {
                 (AdminError::Unreachable { .. }, Step::Begin(_)) => REACH,
-                _ => self.patience,
+                _ => self.retry_limit,
             };
-            if !again || start.elapsed() + PAUSE >= patience {
+            if !again || start.elapsed() + PAUSE >= retry_limit {
                 return Err(error.into());
             }
             tokio::time::sleep(PAUSE).await;

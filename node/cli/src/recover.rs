@@ -77,7 +77,7 @@ fn text(survey: &Survey, accepted: bool) -> String {
             other.address.clone(),
             if other.voter { "voter" } else { "learner" }.to_owned(),
             end(other.last_log),
-            said(other),
+            describe_member(other),
         ]
     });
     let head = ["TO REMOVE", "ADDRESS", "ROLE", "LAST ENTRY", "STATE"];
@@ -100,7 +100,7 @@ fn text(survey: &Survey, accepted: bool) -> String {
     lines.join("\n")
 }
 
-fn said(other: &SurveyedMember) -> String {
+fn describe_member(other: &SurveyedMember) -> String {
     match (&other.why, other.answers) {
         (None, _) => "reachable".to_owned(),
         (Some(why), true) => format!("reachable: {why}"),

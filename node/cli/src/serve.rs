@@ -82,7 +82,7 @@ impl Prepared {
     }
 
     /// Logs the memory plan.
-    fn announce(&self) {
+    fn log_plan(&self) {
         let mib = |bytes: u64| bytes / MIB;
         let plan = &self.plan;
         info!(
@@ -135,9 +135,9 @@ fn read_settings(matches: &clap::ArgMatches, host: &Host) -> Result<Config, BadS
 /// data files is exempt: a damaged file makes the storage library panic, and the node becomes
 /// Broken.
 pub(crate) fn abort_on_panic() {
-    let told = std::panic::take_hook();
+    let previous_hook = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |info| {
-        told(info);
+        previous_hook(info);
         if !flower_store::data_dir::is_opening() {
             std::process::abort();
         }
@@ -175,7 +175,7 @@ fn runtimes() -> Result<(Option<Runtime>, Runtime), String> {
 }
 
 /// How long a node waits for another process to release its data directory.
-const LOCK_PATIENCE: Duration = Duration::from_secs(30);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs a node until a signal or a fatal error.
 pub fn run(matches: &clap::ArgMatches) -> ExitCode {
@@ -184,7 +184,7 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
     let prepared = prepared.and_then(|config| {
         logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
         let prepared = Prepared::new(config, host)?;
-        prepared.announce();
+        prepared.log_plan();
         abort_on_panic();
         let (consensus, requests) = runtimes()?;
         Ok((prepared, consensus, requests))
@@ -245,7 +245,7 @@ async fn until_stopped(
     prepared.tokens.set_provider(ProviderOptions::of(given));
     let mut signals = Signals::new()?;
     let mut parts = tokio::select! {
-        parts = parts(prepared, LOCK_PATIENCE) => parts?,
+        parts = parts(prepared, LOCK_TIMEOUT) => parts?,
         name = signals.next() => {
             info!(signal = name, "stopped while waiting for the data directory lock");
             return Ok(Stop::Exit);

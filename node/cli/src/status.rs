@@ -18,7 +18,7 @@ use super::{
 };
 
 /// A member that responded to its leader this recently counts as running.
-const HEARD_MS: u64 = 3_000;
+const CONTACT_MS: u64 = 3_000;
 
 /// The admin API of the member with this peer address, assuming the default of the next port.
 pub(super) fn admin_url(peer_address: &str) -> Option<Endpoint> {
@@ -27,9 +27,9 @@ pub(super) fn admin_url(peer_address: &str) -> Option<Endpoint> {
     Some(Endpoint(format!("http://{host}:{port}")))
 }
 
-/// Like [`admin_url`], with the scheme of `asked`, so that the token never falls back to plaintext.
-pub(super) fn sibling_url(asked: &Endpoint, peer_address: &str) -> Option<Endpoint> {
-    let (scheme, _) = asked.0.split_once("://")?;
+/// Like [`admin_url`], with the scheme of `queried`, so that the token never falls back to plaintext.
+pub(super) fn sibling_url(queried: &Endpoint, peer_address: &str) -> Option<Endpoint> {
+    let (scheme, _) = queried.0.split_once("://")?;
     admin_url(peer_address).map(|url| Endpoint(url.0.replacen("http", scheme, 1)))
 }
 
@@ -71,9 +71,9 @@ struct Status {
 
 type Answers = BTreeMap<MemberId, Result<Report, AdminError>>;
 
-/// Builds the rows from the configuration of `asked` and the members' reports.
-fn rows(asked: &Report, answers: &Answers) -> Vec<Row> {
-    let Some(configuration) = &asked.configuration else {
+/// Builds the rows from the configuration of `queried` and the members' reports.
+fn rows(queried: &Report, answers: &Answers) -> Vec<Row> {
+    let Some(configuration) = &queried.configuration else {
         return Vec::new();
     };
     let leading = answers
@@ -83,12 +83,12 @@ fn rows(asked: &Report, answers: &Answers) -> Vec<Row> {
     let leading = leading.max_by_key(|report| report.term);
     let leader = leading
         .and_then(|report| report.identity.member)
-        .or(asked.leader);
+        .or(queried.leader);
     let follower = |id: MemberId| leading?.followers.iter().find(|f| f.member == id);
-    let heard = |f: &FollowerLag| f.contact_ms.is_some_and(|age| age < HEARD_MS);
+    let in_contact = |f: &FollowerLag| f.contact_ms.is_some_and(|age| age < CONTACT_MS);
     // If the leader is unreachable, the queried node still knows its own lag.
     let own = |report: &Report| {
-        let own = leading.is_none() && report.identity.member == asked.identity.member;
+        let own = leading.is_none() && report.identity.member == queried.identity.member;
         own.then(|| {
             report
                 .positions
@@ -108,7 +108,7 @@ fn rows(asked: &Report, answers: &Answers) -> Vec<Row> {
                 (false, true) => "voter",
                 (false, false) => "learner",
             },
-            state: state(*id, answer, follower(*id).map(heard)),
+            state: state(*id, answer, follower(*id).map(in_contact)),
             applied: report.map(|r| r.positions.applied),
             lag_entries: follower(*id)
                 .map(|f| f.lag_entries)
@@ -122,19 +122,23 @@ fn rows(asked: &Report, answers: &Answers) -> Vec<Row> {
     rows
 }
 
-/// `heard` is whether the member responded to its leader recently, if the leader reports that.
-fn state(id: MemberId, answer: Option<&Result<Report, AdminError>>, heard: Option<bool>) -> String {
+/// `in_contact` is whether the member responded to its leader recently, if the leader reports that.
+fn state(
+    id: MemberId,
+    answer: Option<&Result<Report, AdminError>>,
+    in_contact: Option<bool>,
+) -> String {
     match answer {
         // The name resolves only inside the cluster's network.
         Some(Err(AdminError::Unreachable { why, .. })) if why.starts_with(UNRESOLVED) => {
             let here = "not reachable from here (name cannot be resolved)";
-            match heard {
+            match in_contact {
                 Some(true) => format!("connected to the leader, {here}"),
                 Some(false) => format!("not connected to the leader, {here}"),
                 None => here.to_owned(),
             }
         }
-        None | Some(Err(AdminError::Unreachable { .. })) if heard == Some(true) => {
+        None | Some(Err(AdminError::Unreachable { .. })) if in_contact == Some(true) => {
             // The name may resolve only inside the cluster's network.
             "connected to the leader".to_owned()
         }
@@ -159,10 +163,10 @@ fn state(id: MemberId, answer: Option<&Result<Report, AdminError>>, heard: Optio
     }
 }
 
-async fn ask_all(client: &AdminClient, asked: &Report, at: &Endpoint) -> Answers {
-    let members = asked.configuration.iter().flat_map(|c| c.members.iter());
+async fn fetch_reports(client: &AdminClient, queried: &Report, at: &Endpoint) -> Answers {
+    let members = queried.configuration.iter().flat_map(|c| c.members.iter());
     let asking = members.map(|(id, address)| async move {
-        let own = asked.identity.member == Some(*id);
+        let own = queried.identity.member == Some(*id);
         let endpoint = if own {
             Some(at.clone())
         } else {
@@ -202,20 +206,20 @@ fn warnings(report: &Report) -> impl Iterator<Item = String> {
     })
 }
 
-async fn gather(client: &AdminClient, asked: Report, at: &Endpoint) -> Status {
-    let answers = ask_all(client, &asked, at).await;
-    let members = rows(&asked, &answers);
+async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status {
+    let answers = fetch_reports(client, &queried, at).await;
+    let members = rows(&queried, &answers);
     Status {
-        cluster: asked.identity.cluster.as_ref().map(ToString::to_string),
-        group: asked.identity.group.0,
-        term: asked.term,
-        leader: asked.leader,
-        revision: asked.positions.revision.0,
-        formed: asked.formed,
-        deployment: asked.deployment.as_ref().map(|d| d.hash.clone()),
+        cluster: queried.identity.cluster.as_ref().map(ToString::to_string),
+        group: queried.identity.group.0,
+        term: queried.term,
+        leader: queried.leader,
+        revision: queried.positions.revision.0,
+        formed: queried.formed,
+        deployment: queried.deployment.as_ref().map(|d| d.hash.clone()),
         members,
         warnings: answers.values().flatten().flat_map(warnings).collect(),
-        report: asked,
+        report: queried,
         other_groups: Vec::new(),
     }
 }
@@ -223,11 +227,11 @@ async fn gather(client: &AdminClient, asked: Report, at: &Endpoint) -> Status {
 pub(super) async fn status(at: AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = at.client()?;
     let asking = async {
-        let asked = client.report(&at).await?;
-        let other_groups = groups::others(&client, &at, &asked).await;
+        let queried = client.report(&at).await?;
+        let other_groups = groups::others(&client, &at, &queried).await;
         Ok::<_, AdminError>(Status {
             other_groups,
-            ..gather(&client, asked, &at).await
+            ..gather(&client, queried, &at).await
         })
     };
     let status = showing("querying all members", asking).await?;

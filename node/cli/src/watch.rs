@@ -132,8 +132,8 @@ fn is_wrong_call(problem: &Problem) -> bool {
 
 /// The retry delay after an error response, or the failure if it is final.
 fn refused(answer: &BufferedResponse, pause: Duration) -> Result<Duration, Failure> {
-    let told = answer.header("retry-after").and_then(|s| s.parse().ok());
-    let pause = told.map_or(pause, Duration::from_secs);
+    let retry_after = answer.header("retry-after").and_then(|s| s.parse().ok());
+    let pause = retry_after.map_or(pause, Duration::from_secs);
     match serde_json::from_slice::<Problem>(&answer.body) {
         // Retrying until something is deployed would look like a hang.
         Ok(problem) if problem.code == code::NO_APPLICATION => Err(problem.into()),
@@ -158,7 +158,7 @@ pub(super) async fn watch(args: WatchArgs, output: Output) -> Result<(), Failure
                 pause = PAUSES.0;
                 match follow(&mut stream, &mut follower, &args, output).await? {
                     Next::Done => return Ok(()),
-                    Next::After(told) => wait = told,
+                    Next::After(retry_after) => wait = retry_after,
                 }
             }
             Ok(Err(answer)) => {

@@ -1,7 +1,7 @@
 //! Runs the load clients against three real nodes on loopback, whose leader shuts down gracefully.
 //! The checker must accept the history and reject tampered copies of it.
 
-#[path = "../../tests/support/mod.rs"]
+#[path = "../../tests/support.rs"]
 mod support;
 
 use std::{

@@ -407,21 +407,21 @@ impl Consensus {
     pub async fn client_address(&self, member: MemberId) -> Option<String> {
         let metrics = self.metrics();
         let address = &metrics.membership_config.get_node(&member.0)?.address;
-        if let Some(said) = self.0.links.client_address(member) {
-            return Some(said);
+        if let Some(advertised) = self.0.links.client_address(member) {
+            return Some(advertised);
         }
         // The handshake carries the address, so the response does not matter.
         let (purpose, question) = (
             transport::wire::Purpose::Fence,
             transport::wire::Request::Fence,
         );
-        let asked = self
+        let response = self
             .0
             .links
-            .call(member, address, purpose, &question, ASK_LIMIT);
-        let _ = asked.await;
-        let said = self.0.links.client_address(member);
-        Some(said.unwrap_or_else(|| default_client_address(address)))
+            .call(member, address, purpose, &question, ADDRESS_TIMEOUT);
+        let _ = response.await;
+        let advertised = self.0.links.client_address(member);
+        Some(advertised.unwrap_or_else(|| default_client_address(address)))
     }
 
     /// The last contact with a leader that had a quorum or, on a leader, with the quorum itself.
@@ -517,7 +517,7 @@ async fn listen(
 }
 
 /// Timeout for asking a member for its client API address.
-const ASK_LIMIT: std::time::Duration = std::time::Duration::from_secs(2);
+const ADDRESS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// The fallback client API address of a member: its peer host with the default port.
 fn default_client_address(peer_address: &str) -> String {

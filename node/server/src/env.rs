@@ -4,12 +4,12 @@
 //! can run in deterministic simulation. `real` has the production implementations, and `flower-sim`
 //! the simulated ones.
 
-mod lanes;
 mod probe;
 mod real;
 mod resolver;
 mod seeds;
 mod tasks;
+mod threads;
 pub mod tls;
 
 use std::{
@@ -26,11 +26,11 @@ use std::{
 use flower_store::Disk;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub use lanes::{Job, LaneGone, LaneId, LaneLocal, Lanes};
 pub use probe::{NoProbe, Probe};
 pub use real::{RealClock, RealLanes, RealNet};
 pub use seeds::SeedTree;
 pub use tasks::{Fatal, Tasks};
+pub use threads::{Job, LaneGone, LaneId, LaneLocal, Lanes};
 
 /// A boxed future that can cross threads.
 pub type Fut<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -118,9 +118,9 @@ impl Front {
             connections,
             bodies,
         }));
-        let judged = front.clone();
+        let tracked = front.clone();
         env.tasks
-            .spawn("readiness", async move { judged.judge_readiness().await });
+            .spawn("readiness", async move { tracked.track_readiness().await });
         front
     }
 
@@ -164,7 +164,7 @@ impl Front {
                 let id = front.request_id(&request.into_parts().0);
                 return Box::pin(std::future::ready(problem::respond(problem, &id)));
             }
-            if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.judge(&request)) {
+            if let Some(Err(problem)) = gate.as_ref().map(|gate| gate.check(&request)) {
                 let id = front.request_id(&request.into_parts().0);
                 return Box::pin(std::future::ready(problem::respond(*problem, &id)));
             }
@@ -213,7 +213,7 @@ impl Front {
             }
         }
         self.0.leaving.store(true, Ordering::Relaxed);
-        self.judge_now(&mut health::Lag::default());
+        self.update_readiness(&mut health::Lag::default());
         self.0.env.sleep(self.0.settings.stop_grace).await;
         *stopped = true;
     }

@@ -2,5 +2,5 @@
 
 pub mod dial;
 pub mod forward;
+pub mod permit;
 pub(crate) mod scoped;
-pub mod share;

@@ -125,9 +125,9 @@ impl Workers {
     }
 
     /// Sets whether error responses include the exception. It is always logged.
-    pub fn tell_errors(&self, tell: bool) {
+    pub fn tell_errors(&self, enabled: bool) {
         for state in &self.0.states {
-            state.tells.store(tell, Ordering::Relaxed);
+            state.error_details.store(enabled, Ordering::Relaxed);
         }
     }
 

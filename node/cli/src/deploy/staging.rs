@@ -11,7 +11,7 @@ use flower_api::{
 };
 use serde::Serialize;
 
-use super::{PATIENCE, POLL_INTERVAL, may_pass};
+use super::{POLL_INTERVAL, RETRY_TIMEOUT, may_pass};
 use crate::{Failure, Output, admin_client::AdminClient, print, progress::showing};
 
 type Node = (AdminClient, Endpoint);
@@ -110,7 +110,7 @@ async fn wait(node: &Node, hash: &str) -> Result<(), Failure> {
         tokio::time::sleep(pause).await;
         pause = POLL_INTERVAL.min(pause * 2);
         let state = match deployments(node).await {
-            Err(error) if may_pass(&error) && answered.elapsed() < PATIENCE => continue,
+            Err(error) if may_pass(&error) && answered.elapsed() < RETRY_TIMEOUT => continue,
             state => state?,
         };
         answered = Instant::now();

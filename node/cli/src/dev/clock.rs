@@ -18,7 +18,7 @@ use flower_server::{
 };
 use tokio::sync::{mpsc, watch};
 
-use super::say::Say;
+use super::reporter::Reporter;
 
 /// The end of the year 9999.
 const MAX_WALL_MS: u64 = 253_402_300_799_999;
@@ -58,7 +58,7 @@ impl TestClock {
     }
 
     /// Answers each line of standard input with one event, until the input ends.
-    pub async fn serve(&self, consensus: &Consensus, say: &Say) {
+    pub async fn serve(&self, consensus: &Consensus, reporter: &Reporter) {
         let (send, mut lines) = mpsc::channel(1);
         // A read through Tokio would keep the runtime from shutting down.
         std::thread::spawn(move || {
@@ -69,7 +69,7 @@ impl TestClock {
         });
         while let Some(line) = lines.recv().await {
             let result = self.advance(&line, consensus).await;
-            say.clock(self.wall_ms(), result.err().as_deref());
+            reporter.clock(self.wall_ms(), result.err().as_deref());
         }
     }
 

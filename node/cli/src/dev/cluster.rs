@@ -9,7 +9,7 @@ use tokio::process::{Child, Command};
 use super::{
     Dev, NOT_HERE, check_ports, defaults, form,
     layout::{Layout, Node},
-    say::Say,
+    reporter::Reporter,
 };
 use crate::{DevArgs, serve::Signals};
 
@@ -23,24 +23,26 @@ pub(super) async fn session(
     args: &DevArgs,
     layout: Layout,
     config: &Config,
-    say: &Say,
+    reporter: &Reporter,
 ) -> Result<(), String> {
     let nodes = layout.nodes();
     check_ports(config.ports.client..=nodes[nodes.len() - 1].ports.admin)?;
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
     layout.save(&config.data)?;
-    let start = |node| Process::start(node, &config.data, say);
+    let start = |node| Process::start(node, &config.data, reporter);
     let mut processes = nodes.iter().map(start).collect::<Result<Vec<_>, _>>()?;
     let work = async {
         form::cluster(&nodes).await.map_err(|e| format!("{e:#}"))?;
-        Dev::new(args, config).work(args.data.as_ref(), say).await
+        Dev::new(args, config)
+            .work(args.data.as_ref(), reporter)
+            .await
     };
     let result = tokio::select! {
         result = work => result,
-        Err(why) = try_join_all(processes.iter_mut().map(|process| process.supervise(&config.data, say))) => Err(why),
+        Err(why) = try_join_all(processes.iter_mut().map(|process| process.supervise(&config.data, reporter))) => Err(why),
         _ = signals.next() => Ok(()),
     };
-    say.stopping();
+    reporter.stopping();
     join_all(processes.iter_mut().map(Process::stop)).await;
     result
 }
@@ -51,23 +53,23 @@ struct Process<'a> {
 }
 
 impl<'a> Process<'a> {
-    fn start(node: &'a Node, data: &Path, say: &Say) -> Result<Self, String> {
+    fn start(node: &'a Node, data: &Path, reporter: &Reporter) -> Result<Self, String> {
         let child = command(node, data).and_then(|mut command| command.spawn());
         let child = child.map_err(|e| format!("cannot start node {}: {e}", node.name))?;
-        say.node(node, child.id().unwrap_or_default());
+        reporter.node(node, child.id().unwrap_or_default());
         Ok(Self { node, child })
     }
 
     /// Restarts the node when it is killed or stopped, and fails when it exits with an error.
-    async fn supervise(&mut self, data: &Path, say: &Say) -> Result<Infallible, String> {
+    async fn supervise(&mut self, data: &Path, reporter: &Reporter) -> Result<Infallible, String> {
         loop {
             let status = self.child.wait().await.map_err(|e| e.to_string())?;
             if status.code().is_some_and(|code| code != 0) {
                 return Err(format!("node {} failed ({status})", self.node.name));
             }
-            say.exited(self.node, status);
+            reporter.exited(self.node, status);
             tokio::time::sleep(RESTART_DELAY).await;
-            *self = Self::start(self.node, data, say)?;
+            *self = Self::start(self.node, data, reporter)?;
         }
     }
 

@@ -76,14 +76,14 @@ struct Changes {
 impl Changes {
     /// Changes of `files` from now on.
     fn of(files: Vec<PathBuf>) -> Self {
-        let (tell, events) = mpsc::channel(1);
+        let (sender, events) = mpsc::channel(1);
         let watcher = notify::recommended_watcher(move |event: notify::Result<notify::Event>| {
             // Ignore access events, or each check would trigger another.
             if event.is_ok_and(|event| event.kind.is_access()) {
                 return;
             }
             // If the channel is full, a check is already pending.
-            let _ = tell.try_send(());
+            let _ = sender.try_send(());
         });
         let watcher = watcher.and_then(|mut watcher| {
             for directory in BTreeSet::from_iter(files.iter().filter_map(|file| file.parent())) {

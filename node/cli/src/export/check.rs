@@ -232,8 +232,8 @@ mod tests {
             ("nothing\n".into(), "header"),
             (String::new(), "truncated"),
         ] {
-            let said = check(&bad, 64).unwrap_err();
-            assert!(said.contains(why), "{said}");
+            let error = check(&bad, 64).unwrap_err();
+            assert!(error.contains(why), "{error}");
         }
     }
 }

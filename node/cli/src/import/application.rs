@@ -17,7 +17,7 @@ pub(super) async fn after_named_import(
     client: &AdminClient,
     at: &Endpoint,
     name: &str,
-    patience: Duration,
+    retry_limit: Duration,
 ) -> Option<String> {
     let (client, start) = (client.clone().in_partition(None), Instant::now());
     loop {
@@ -41,7 +41,7 @@ pub(super) async fn after_named_import(
             },
             None => "may still run the export's application",
         };
-        if start.elapsed() + PAUSE >= patience {
+        if start.elapsed() + PAUSE >= retry_limit {
             return Some(format!(
                 "partition '{name}' {waiting}; check `flower partition list`"
             ));

@@ -116,15 +116,15 @@ async fn search(args: &RestoreArgs, partition: &Partition, file: &Path) -> Resul
         let complete = writable || matches!(tenancy.state, State::Committed(..));
         let deleted = tenancy.state == State::Deleted;
         let rank = Some((tenancy.epoch, deleted, tenancy.state.serves(), complete));
-        let certain = writable && matches!(args.target(), Target::TimeMs(_));
-        if certain || rank > newest {
+        let is_holder = writable && matches!(args.target(), Target::TimeMs(_));
+        if is_holder || rank > newest {
             newest = rank;
             drop(written.take());
             if complete {
                 written = Some(scratch.export(args, group, file).await?);
             }
         }
-        if certain {
+        if is_holder {
             unread = None;
             break;
         }

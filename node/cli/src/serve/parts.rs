@@ -30,23 +30,23 @@ const TOKENS_EVERY: Duration = Duration::from_secs(1);
 /// Retry interval for a directory that another process has locked.
 const LOCK_EVERY: Duration = Duration::from_millis(200);
 
-/// Opens the directory, waiting up to `patience` for its lock, because the containers of a
+/// Opens the directory, waiting up to `lock_timeout` for its lock, because the containers of a
 /// restarting pod can overlap.
-async fn open_disk(data: &Path, patience: Duration) -> io::Result<RealDisk> {
+async fn open_disk(data: &Path, lock_timeout: Duration) -> io::Result<RealDisk> {
     // Keeps other users out of a new directory. `RealDisk::open` reports any failure.
     let _ = DirBuilder::new().recursive(true).mode(0o770).create(data);
     let start = Instant::now();
-    let mut told = false;
+    let mut logged = false;
     loop {
         match RealDisk::open(data) {
             Err(held) if held.kind() == io::ErrorKind::WouldBlock => {
-                if start.elapsed() >= patience {
+                if start.elapsed() >= lock_timeout {
                     return Err(held);
                 }
-                if !told {
-                    let (seconds, data) = (patience.as_secs(), data.display());
+                if !logged {
+                    let (seconds, data) = (lock_timeout.as_secs(), data.display());
                     warn!(%data, seconds, "the data directory is locked by another process; waiting for it to exit");
-                    told = true;
+                    logged = true;
                 }
                 tokio::time::sleep(LOCK_EVERY).await;
             }
@@ -55,12 +55,12 @@ async fn open_disk(data: &Path, patience: Duration) -> io::Result<RealDisk> {
     }
 }
 
-/// Opens the directory, waiting up to `patience` for its lock, assembles the parts and starts
+/// Opens the directory, waiting up to `lock_timeout` for its lock, assembles the parts and starts
 /// reloading the tokens.
 ///
 /// # Errors
 /// When the directory cannot be used, or the system gives no randomness.
-pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Parts, Fatal> {
+pub(crate) async fn parts(prepared: Prepared, lock_timeout: Duration) -> Result<Parts, Fatal> {
     let Prepared {
         config,
         plan,
@@ -68,7 +68,7 @@ pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Part
         tokens,
         ..
     } = prepared;
-    let disk = open_disk(&config.data, patience).await.map_err(|e| {
+    let disk = open_disk(&config.data, lock_timeout).await.map_err(|e| {
         Fatal::new(format!(
             "cannot use data directory {}: {e} [setting: FLOWER_DATA]",
             config.data.display()
@@ -134,7 +134,7 @@ pub(crate) async fn parts(prepared: Prepared, patience: Duration) -> Result<Part
 fn follow_tokens(env: &Env, tokens: Arc<Tokens>) {
     let task_env = env.clone();
     env.tasks.spawn("tokens", async move {
-        let mut told = None;
+        let mut logged = None;
         loop {
             tokio::select! {
                 () = task_env.tasks.stopping() => return Ok(()),
@@ -143,13 +143,13 @@ fn follow_tokens(env: &Env, tokens: Arc<Tokens>) {
             match tokens.reload() {
                 Ok(true) => {
                     info!("tokens reloaded");
-                    told = None;
+                    logged = None;
                 }
-                Ok(false) => told = None,
+                Ok(false) => logged = None,
                 // Log once, since the error persists until the files are fixed.
-                Err(why) if told.as_ref() != Some(&why) => {
+                Err(why) if logged.as_ref() != Some(&why) => {
                     warn!(%why, "cannot reload tokens; keeping the current ones");
-                    told = Some(why);
+                    logged = Some(why);
                 }
                 Err(_) => {}
             }

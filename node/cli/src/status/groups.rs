@@ -32,9 +32,9 @@ impl Other {
     }
 }
 
-pub(super) async fn others(client: &AdminClient, at: &Endpoint, asked: &Report) -> Vec<Other> {
-    let groups = asked.partitioning.iter().flat_map(|all| &all.groups);
-    let groups = groups.filter(|one| one.group != asked.identity.group && !one.nodes.is_empty());
+pub(super) async fn others(client: &AdminClient, at: &Endpoint, queried: &Report) -> Vec<Other> {
+    let groups = queried.partitioning.iter().flat_map(|all| &all.groups);
+    let groups = groups.filter(|one| one.group != queried.identity.group && !one.nodes.is_empty());
     let scheme = at.0.split_once("://").map_or("http", |(scheme, _)| scheme);
     join_all(groups.map(|group| other(client, scheme, group))).await
 }

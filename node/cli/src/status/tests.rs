@@ -65,24 +65,24 @@ fn rows_show_roles_states_and_lag() {
         contact_ms: None,
         image: None,
     }];
-    let asked = report(2, Role::Follower);
+    let queried = report(2, Role::Follower);
     let mut learner = report(3, Role::Learner);
     learner.ready = false;
     learner.not_ready = Some("12 s behind".into());
     let answers: Answers = [
         (MemberId(1), Ok(leader)),
-        (MemberId(2), Ok(asked.clone())),
+        (MemberId(2), Ok(queried.clone())),
         (MemberId(3), Ok(learner)),
         (MemberId(4), Ok(report(9, Role::None))),
     ]
     .into();
-    let rows = rows(&asked, &answers);
-    let told: Vec<_> = rows
+    let rows = rows(&queried, &answers);
+    let summary: Vec<_> = rows
         .iter()
         .map(|r| (r.role, r.state.as_str(), r.lag_entries))
         .collect();
     assert_eq!(
-        told,
+        summary,
         [
             ("leader", "ready", None),
             ("voter", "ready", Some(7)),
@@ -95,24 +95,24 @@ fn rows_show_roles_states_and_lag() {
 
 #[test]
 fn a_leader_without_a_quorum_is_not_called_ready() {
-    let mut asked = report(1, Role::Leader);
-    asked.quorum_lease = false;
-    let answers: Answers = [(MemberId(1), Ok(asked.clone()))].into();
+    let mut queried = report(1, Role::Leader);
+    queried.quorum_lease = false;
+    let answers: Answers = [(MemberId(1), Ok(queried.clone()))].into();
     assert_eq!(
-        rows(&asked, &answers)[0].state,
+        rows(&queried, &answers)[0].state,
         "no quorum: writes are unavailable"
     );
 }
 
 #[test]
 fn shows_unresponsive_members() {
-    let asked = report(2, Role::Follower);
+    let queried = report(2, Role::Follower);
     let gone = AdminError::Unreachable {
         endpoint: "e".into(),
         why: "w".into(),
     };
-    let answers: Answers = [(MemberId(1), Err(gone)), (MemberId(2), Ok(asked.clone()))].into();
-    let rows = rows(&asked, &answers);
+    let answers: Answers = [(MemberId(1), Err(gone)), (MemberId(2), Ok(queried.clone()))].into();
+    let rows = rows(&queried, &answers);
     assert_eq!(
         (rows[1].role, rows[1].state.as_str()),
         ("leader", "unreachable")
@@ -123,7 +123,7 @@ fn shows_unresponsive_members() {
 
 #[test]
 fn an_unreachable_member_may_be_connected_to_its_leader() {
-    let mut asked = report(1, Role::Leader);
+    let mut queried = report(1, Role::Leader);
     let follower = |member, contact_ms| FollowerLag {
         member: MemberId(member),
         matched: None,
@@ -131,13 +131,13 @@ fn an_unreachable_member_may_be_connected_to_its_leader() {
         contact_ms,
         image: None,
     };
-    asked.followers = vec![
+    queried.followers = vec![
         follower(2, Some(100)),
         follower(3, Some(60_000)),
         follower(4, None),
     ];
-    let answers: Answers = [(MemberId(1), Ok(asked.clone()))].into();
-    let states: Vec<String> = rows(&asked, &answers)
+    let answers: Answers = [(MemberId(1), Ok(queried.clone()))].into();
+    let states: Vec<String> = rows(&queried, &answers)
         .into_iter()
         .map(|r| r.state)
         .collect();
@@ -173,13 +173,13 @@ fn uses_the_leaders_report_for_unresolvable_members() {
     let others = || (2..=4).map(|n| (MemberId(n), unknown()));
     let mut answers: Answers = others().collect();
     answers.insert(MemberId(1), Ok(leader.clone()));
-    let told = |rows: Vec<Row>| -> Vec<_> {
+    let summary = |rows: Vec<Row>| -> Vec<_> {
         let rows = rows.into_iter();
         rows.map(|r| (r.member.0, r.role, r.state, r.lag_entries))
             .collect()
     };
     assert_eq!(
-        told(rows(&leader, &answers)),
+        summary(rows(&leader, &answers)),
         [
             (1, "leader", "ready".to_owned(), None),
             (
@@ -198,14 +198,14 @@ fn uses_the_leaders_report_for_unresolvable_members() {
         ]
     );
     // The queried node is a follower, which knows the leader and its own lag.
-    let mut asked = report(2, Role::Follower);
-    asked.positions.committed = 20;
+    let mut queried = report(2, Role::Follower);
+    queried.positions.committed = 20;
     let mut answers: Answers = others().collect();
     answers.insert(MemberId(1), unknown());
-    answers.insert(MemberId(2), Ok(asked.clone()));
-    let told = told(rows(&asked, &answers));
-    assert_eq!(told[0], (2, "voter", "ready".to_owned(), Some(8)));
-    assert_eq!(told[1], (1, "leader", here.to_owned(), None));
+    answers.insert(MemberId(2), Ok(queried.clone()));
+    let summary = summary(rows(&queried, &answers));
+    assert_eq!(summary[0], (2, "voter", "ready".to_owned(), Some(8)));
+    assert_eq!(summary[1], (1, "leader", here.to_owned(), None));
 }
 
 #[test]

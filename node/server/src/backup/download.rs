@@ -122,13 +122,13 @@ impl Plan {
         mut state: Guarded<G>,
         progress: &(dyn Fn(u64) + Sync),
     ) -> Result<Guarded<G>> {
-        let (log, room) = (
+        let (log, budget) = (
             &self.timeline.child(LOG),
             &Semaphore::new(BYTES_AHEAD as usize),
         );
         let fetch = |at: usize| async move {
             let (range, size) = self.segments[at];
-            let permit = room.acquire_many(size.min(BYTES_AHEAD) as u32).await?;
+            let permit = budget.acquire_many(size.min(BYTES_AHEAD) as u32).await?;
             anyhow::Ok((Chunk::fetch(log, range.segment()).await?, permit))
         };
         let mut chunks = stream::iter(0..self.segments.len())

@@ -22,7 +22,7 @@ pub(super) fn project(window: &Window, disk: &Disk, retention: Duration) -> Opti
     let measured = window.change(|sample| sample.used_bytes)
         / window.change(|sample| sample.stored_bytes).max(1.0);
     let amplification = measured.clamp(AMPLIFICATION.0, AMPLIFICATION.1);
-    let room = disk.free_bytes.saturating_sub(disk.reserve_bytes) as f64 / amplification;
+    let spare = disk.free_bytes.saturating_sub(disk.reserve_bytes) as f64 / amplification;
 
     // Each mutation takes a revision and leaves a receipt.
     let kept = window.last.receipt_bytes as f64;
@@ -34,7 +34,7 @@ pub(super) fn project(window: &Window, disk: &Disk, retention: Duration) -> Opti
         (true, true) => bytes / rate,
         (true, false) => f64::INFINITY,
     };
-    let seconds = time(room, rows + receipts).max(time(room - receipts_to_come, rows));
+    let seconds = time(spare, rows + receipts).max(time(spare - receipts_to_come, rows));
     (disk.capacity_bytes > 0).then(|| Forecast {
         growth_bytes_per_day: (stored * amplification * DAY_SECONDS) as u64,
         seconds_until_full: (seconds < HORIZON_SECONDS).then_some(seconds as u64),
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn the_forecast_matches_a_workload_played_to_the_end() {
-        const ROOM: u64 = 2_000_000;
+        const SPARE: u64 = 2_000_000;
         for (row_bytes, retention) in [
             (100, 100_000),
             (100, 1_000),
@@ -76,11 +76,11 @@ mod tests {
                 last: at(100),
             };
             let disk = Disk {
-                capacity_bytes: ROOM + 500,
-                free_bytes: ROOM + 500 - at(100).used_bytes,
+                capacity_bytes: SPARE + 500,
+                free_bytes: SPARE + 500 - at(100).used_bytes,
                 reserve_bytes: 500,
             };
-            let full = (0..200_000).find(|later| at(101 + later).used_bytes > ROOM);
+            let full = (0..200_000).find(|later| at(101 + later).used_bytes > SPARE);
             let forecast = project(&window, &disk, Duration::from_secs(retention)).unwrap();
             assert_eq!(forecast.seconds_until_full, full, "{row_bytes} {retention}");
         }

@@ -93,7 +93,7 @@ impl Deployer {
                 };
                 if building {
                     self.group.builder.wake();
-                    self.built(&deployed, deadline).await?;
+                    self.await_backfill(&deployed, deadline).await?;
                 }
                 self.roll_out(&deployed, deadline).await?;
                 info!(hash = deployed.hash, changed, "deployed");
@@ -175,20 +175,25 @@ impl Deployer {
     }
 
     /// Waits until the bundle is active.
-    async fn built(&self, deployed: &Deployed, deadline: Mono) -> Result<(), Box<Problem>> {
+    async fn await_backfill(
+        &self,
+        deployed: &Deployed,
+        deadline: Mono,
+    ) -> Result<(), Box<Problem>> {
         let hash = &deployed.hash[..];
         let deadline = deadline.min(self.group.now() + BUILD_WAIT);
         loop {
-            let stand = stand(&*self.group.consensus.view(), hash);
-            let build = match stand.map_err(|error| unreadable(&self.group.env.tasks, &error))? {
-                BackfillStatus::Active => return Ok(()),
-                BackfillStatus::Failed(why) => return Err(Box::new(bad_bundle(&why))),
-                BackfillStatus::Gone => return Err(Box::new(replaced(hash))),
-                BackfillStatus::Building(build) => build,
-            };
+            let backfill_status = backfill_status(&*self.group.consensus.view(), hash);
+            let build =
+                match backfill_status.map_err(|error| unreadable(&self.group.env.tasks, &error))? {
+                    BackfillStatus::Active => return Ok(()),
+                    BackfillStatus::Failed(why) => return Err(Box::new(bad_bundle(&why))),
+                    BackfillStatus::Gone => return Err(Box::new(replaced(hash))),
+                    BackfillStatus::Building(build) => build,
+                };
             let next = self.group.now() + POLL_INTERVAL;
             if next >= deadline {
-                return Err(Box::new(still_built(&build, deployed)));
+                return Err(Box::new(still_building(&build, deployed)));
             }
             self.group.env.clock.sleep_until(next).await;
         }
@@ -204,7 +209,7 @@ enum BackfillStatus {
     Gone,
 }
 
-fn stand(view: &dyn View, hash: &str) -> Result<BackfillStatus, ViewError> {
+fn backfill_status(view: &dyn View, hash: &str) -> Result<BackfillStatus, ViewError> {
     if deploy::active(view)?.is_some_and(|(active, ..)| active == hash) {
         return Ok(BackfillStatus::Active);
     }
@@ -216,7 +221,7 @@ fn stand(view: &dyn View, hash: &str) -> Result<BackfillStatus, ViewError> {
 }
 
 /// The `building` error, which includes the eventual response for callers that keep waiting.
-fn still_built(build: &BuildInfo, deployed: &Deployed) -> Problem {
+fn still_building(build: &BuildInfo, deployed: &Deployed) -> Problem {
     let detail = format!(
         "{build}; the current deployment stays active until the build finishes. Deploy the same \
          bundle again to wait for it, or check `flower status`"

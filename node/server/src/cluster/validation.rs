@@ -130,7 +130,9 @@ impl Deployer {
     fn attempt(&self, hash: &str) -> u64 {
         let (now, mut last) = (self.group.now(), self.validation.lock());
         let attempt = match last.take() {
-            Some((same, attempt, asked)) if same == hash && now - asked < FORGOTTEN => attempt,
+            Some((same, attempt, requested)) if same == hash && now - requested < FORGOTTEN => {
+                attempt
+            }
             _ => {
                 let seeds = self
                     .group

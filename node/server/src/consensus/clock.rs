@@ -142,7 +142,7 @@ impl Consensus {
             .collect();
         let own = clock.offset_of(clock.own.wall_ms());
         let (previous, majority) = (clock.offset_ms.load(Relaxed), voters.len() / 2 + 1);
-        let verdict = judge(own, &peers, previous, majority);
+        let verdict = assess(own, &peers, previous, majority);
         let mut distances: Vec<u64> = peers.iter().map(|peer| peer.abs_diff(own)).collect();
         distances.push(0);
         distances.sort_unstable();
@@ -179,7 +179,7 @@ enum Verdict {
     Undecided,
 }
 
-fn judge(own: i64, peers: &[i64], previous: i64, majority: usize) -> Verdict {
+fn assess(own: i64, peers: &[i64], previous: i64, majority: usize) -> Verdict {
     let near = |offset: i64| {
         let agrees = |peer: &&i64| peer.abs_diff(offset) <= MAX_SKEW_MS;
         peers.iter().filter(agrees).count()
@@ -250,7 +250,7 @@ mod tests {
             (FAST, &[], 0, 2, Undecided),
             (FAST, &[FAST, 0, 1, 2], 0, 3, Outvoted(0)),
         ] {
-            let verdict = judge(own, peers, previous, majority);
+            let verdict = assess(own, peers, previous, majority);
             assert_eq!(verdict, expected, "{own} against {peers:?}");
         }
     }

@@ -56,7 +56,7 @@ pub(crate) struct Freshness {
 pub(crate) struct Contacts {
     env: Env,
     raft: OnceLock<Raft>,
-    heard: watch::Sender<Option<Contact>>,
+    received: watch::Sender<Option<Contact>>,
     life: u64,
     /// Each member's last mark and its arrival time.
     marks: Mutex<BTreeMap<MemberId, (Mark, Mono)>>,
@@ -67,7 +67,7 @@ impl Contacts {
         Self {
             env: env.clone(),
             raft: OnceLock::new(),
-            heard: watch::Sender::new(None),
+            received: watch::Sender::new(None),
             life: env.seeds.child("contacts").rng().next_u64(),
             marks: Mutex::default(),
         }
@@ -112,7 +112,7 @@ impl Contacts {
             at: Mono(word.mark.at.saturating_sub(word.before)),
             committed: word.committed,
         };
-        self.heard.send_if_modified(|last| {
+        self.received.send_if_modified(|last| {
             let newer = last.is_none_or(|last| last.at < contact.at);
             if newer {
                 *last = Some(contact);
@@ -128,16 +128,16 @@ impl Contacts {
             at: Mono(now.0.saturating_sub(own.age)),
             committed: own.committed,
         });
-        let heard = *self.heard.borrow();
-        match (own, heard) {
-            (Some(own), Some(heard)) if heard.at > own.at => Some(heard),
-            (own, heard) => own.or(heard),
+        let received = *self.received.borrow();
+        match (own, received) {
+            (Some(own), Some(received)) if received.at > own.at => Some(received),
+            (own, received) => own.or(received),
         }
     }
 
     /// Subscribes to contacts reported by the leader.
     pub(crate) fn changes(&self) -> watch::Receiver<Option<Contact>> {
-        self.heard.subscribe()
+        self.received.subscribe()
     }
 }
 
@@ -148,7 +148,7 @@ fn standing(metrics: &RaftMetrics<Types>) -> Option<QuorumStatus> {
     let acked = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
     let committed = metrics.cluster_committed.as_ref();
     let committed = committed.map(|id| (id.committed_leader_id().term, id.index));
-    judge(metrics.current_term, committed, acked, is_alone(metrics))
+    own_contact(metrics.current_term, committed, acked, is_alone(metrics))
 }
 
 /// The quorum responded `standing.age` ago, and the mark arrived `since` ago.
@@ -161,7 +161,7 @@ fn word(standing: QuorumStatus, mark: Mark, since: Duration) -> Freshness {
 }
 
 /// A leader does not know what its predecessors committed until an entry of its own term commits.
-fn judge(
+fn own_contact(
     term: u64,
     committed: Option<(u64, u64)>,
     acked: Option<Duration>,
@@ -187,7 +187,7 @@ mod tests {
             (Some((2, 9)), Some(age), false, None),
             (None, Some(age), true, None),
         ] {
-            assert_eq!(judge(3, committed, acked, alone), expected);
+            assert_eq!(own_contact(3, committed, acked, alone), expected);
         }
     }
 

@@ -32,7 +32,7 @@ pub(crate) struct Failover {
     raft: Raft,
     links: Arc<Links>,
     lease: Duration,
-    last_heard: Mutex<Option<Mono>>,
+    last_contact: Mutex<Option<Mono>>,
     /// The vote whose lease was released, and the last message from its leader since then.
     released: Mutex<Option<(WireVote, Option<Mono>)>>,
 }
@@ -43,33 +43,33 @@ impl Failover {
             raft: raft.clone(),
             links: links.clone(),
             lease,
-            last_heard: Mutex::default(),
+            last_contact: Mutex::default(),
             released: Mutex::default(),
         })
     }
 
     /// When this node last accepted a message from a leader.
-    pub(crate) fn last_heard(&self) -> Option<Mono> {
-        *self.last_heard.lock()
+    pub(crate) fn last_contact(&self) -> Option<Mono> {
+        *self.last_contact.lock()
     }
 
     /// Records an accepted message from a leader.
-    pub(crate) fn heard(&self, vote: WireVote) {
+    pub(crate) fn record_contact(&self, vote: WireVote) {
         let now = self.links.env().clock.mono();
-        *self.last_heard.lock() = Some(now);
-        if let Some((released, heard)) = &mut *self.released.lock()
+        *self.last_contact.lock() = Some(now);
+        if let Some((released, contacted)) = &mut *self.released.lock()
             && *released == vote
         {
-            *heard = Some(now);
+            *contacted = Some(now);
         }
     }
 
     /// The vote of a suspected leader that turned out to be alive. openraft does not renew a
     /// released lease within a term, so the peer port rejects pre-votes in its place.
     pub(crate) fn renewed_lease(&self) -> Option<WireVote> {
-        let (vote, heard) = (*self.released.lock())?;
+        let (vote, contacted) = (*self.released.lock())?;
         let current = self.vote() == Vote::from(vote);
-        (current && self.links.env().clock.mono() - heard? < self.lease).then_some(vote)
+        (current && self.links.env().clock.mono() - contacted? < self.lease).then_some(vote)
     }
 
     /// Starts an election if `peer`, whose connection has closed, was the leader and has exited.

@@ -91,10 +91,10 @@ impl Fences {
     }
 
     async fn join(&self) -> FenceResult {
-        let (tell, answer) = oneshot::channel();
+        let (sender, answer) = oneshot::channel();
         {
             let mut queue = self.0.queue.lock();
-            queue.next.push(tell);
+            queue.next.push(sender);
             if !queue.under_way {
                 queue.under_way = true;
                 let shared = self.0.clone();
@@ -164,7 +164,7 @@ impl Shared {
 
     /// The other member confirms with a quorum that it leads, so `member` need not be current.
     async fn ask_leader(&self, member: MemberId, address: &str) -> FenceResult {
-        let asked = self
+        let response = self
             .links
             .call(
                 member,
@@ -174,7 +174,7 @@ impl Shared {
                 REQUEST_TIMEOUT,
             )
             .await;
-        match asked {
+        match response {
             Ok(Response::Fence(index)) => Ok(Fence { index, led: None }),
             Ok(Response::Failed(why)) => Err(why.into()),
             Ok(other) => Err(format!("unexpected response: {other:?}").into()),

@@ -1,5 +1,5 @@
 //! Manual recovery from quorum loss.
 
-pub(super) mod asking;
+pub(super) mod inquiry;
 pub(super) mod recover;
 pub(super) mod revive;

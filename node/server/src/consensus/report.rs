@@ -158,8 +158,8 @@ impl Consensus {
 
 /// Time since a member last responded to the leader.
 pub(super) fn contact(metrics: &RaftMetrics<Types>, id: u64) -> Option<Duration> {
-    let heard = metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?;
-    Some(heard.elapsed())
+    let acknowledged = metrics.heartbeat.as_ref()?.get(&id)?.as_ref()?;
+    Some(acknowledged.elapsed())
 }
 
 pub(super) fn version(id: &Option<LogId>) -> ConfigVersion {
@@ -205,14 +205,14 @@ fn role(metrics: &RaftMetrics<Types>, configuration: Option<&Configuration>) -> 
 }
 
 fn has_lease(metrics: &RaftMetrics<Types>, limit: Duration) -> bool {
-    let heard = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
-    metrics.state == ServerState::Leader && in_touch(is_alone(metrics), heard, limit)
+    let acknowledged = metrics.last_quorum_acked.as_ref().map(|at| at.elapsed());
+    metrics.state == ServerState::Leader && in_touch(is_alone(metrics), acknowledged, limit)
 }
 
 /// A sole voter is its own quorum. It gets no responses, so its last acknowledgement time does not
 /// advance while it is idle.
-fn in_touch(alone: bool, heard: Option<Duration>, limit: Duration) -> bool {
-    alone || heard.is_some_and(|age| age < limit)
+fn in_touch(alone: bool, acknowledged: Option<Duration>, limit: Duration) -> bool {
+    alone || acknowledged.is_some_and(|age| age < limit)
 }
 
 pub(super) fn is_alone(metrics: &RaftMetrics<Types>) -> bool {
@@ -248,14 +248,14 @@ mod tests {
     #[test]
     fn a_leader_has_its_lease_while_a_quorum_responds_or_it_is_the_only_voter() {
         let (limit, late) = (Duration::from_secs(1), Duration::from_secs(2));
-        for (alone, heard, expected) in [
+        for (alone, acknowledged, expected) in [
             (true, None, true),
             (true, Some(late), true),
             (false, None, false),
             (false, Some(late), false),
             (false, Some(limit / 2), true),
         ] {
-            assert_eq!(in_touch(alone, heard, limit), expected);
+            assert_eq!(in_touch(alone, acknowledged, limit), expected);
         }
     }
 

@@ -28,7 +28,7 @@ pub(super) async fn run(
                 .map(|delay| now + delay)
         } else {
             // No election is due before then.
-            failover.last_heard().map(|at| at + timing.election_min)
+            failover.last_contact().map(|at| at + timing.election_min)
         };
         let quiet_until = quiet_until.filter(|until| *until > now);
         raft.runtime_config().tick(!leads && quiet_until.is_none());

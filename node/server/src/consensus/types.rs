@@ -107,15 +107,15 @@ impl Stages {
 
     /// The entry is in the log, not yet durable.
     pub(crate) fn set_appended(&self, at: LogPosition) {
-        if let Some(tell) = self.appended.lock().take() {
-            let _ = tell.send(at);
+        if let Some(sender) = self.appended.lock().take() {
+            let _ = sender.send(at);
         }
     }
 
     /// The entry is durable on this node.
     pub(crate) fn set_flushed(&self) {
-        if let Some(tell) = self.flushed.lock().take() {
-            let _ = tell.send(());
+        if let Some(sender) = self.flushed.lock().take() {
+            let _ = sender.send(());
         }
     }
 }

@@ -251,14 +251,14 @@ mod tests {
     #[test]
     fn jobs_run_in_order_across_a_panic_and_a_thread_replacement() {
         let lanes = RealLanes::new();
-        let (tell, told) = mpsc::channel();
+        let (sender, receiver) = mpsc::channel();
         let (release, stuck) = mpsc::channel::<()>();
         let say = |n: u32| {
-            let tell = tell.clone();
+            let sender = sender.clone();
             Box::new(move |local: &mut LaneLocal| {
                 let count = local.get_or_insert_with(|| 0_u32);
                 *count += 1;
-                tell.send((n, *count)).unwrap();
+                sender.send((n, *count)).unwrap();
             })
         };
         let lane = LaneId::Worker(1);
@@ -267,9 +267,9 @@ mod tests {
             .submit(lane, Box::new(|_| panic!("on purpose")))
             .unwrap();
         lanes.submit(lane, say(2)).unwrap();
-        assert_eq!(told.recv().unwrap(), (1, 1));
+        assert_eq!(receiver.recv().unwrap(), (1, 1));
         assert_eq!(
-            told.recv().unwrap(),
+            receiver.recv().unwrap(),
             (2, 1),
             "a panic drops the thread-local state"
         );
@@ -283,7 +283,7 @@ mod tests {
         begun.recv().unwrap();
         lanes.replace(lane);
         assert_eq!(lanes.abandoned(), 1);
-        assert_eq!(told.recv().unwrap(), (3, 1), "on a new thread");
+        assert_eq!(receiver.recv().unwrap(), (3, 1), "on a new thread");
         release.send(()).unwrap();
         while lanes.abandoned() > 0 {
             std::thread::yield_now();

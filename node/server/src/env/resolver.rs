@@ -18,7 +18,7 @@ use tokio::{sync::watch, time::Instant};
 use super::{ByteStream, Fut, Listener, Net, RealNet};
 
 /// How long a lookup may run before known addresses are used. Well below an election timeout.
-const PATIENCE: Duration = Duration::from_millis(100);
+const REFRESH_WAIT: Duration = Duration::from_millis(100);
 /// A lookup this old has probably lost a packet, so another may start beside it.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// Names unused for this long are dropped.
@@ -108,7 +108,7 @@ impl ResolvingNet {
         let mut name = self.refresh(host)?;
         let deadline = {
             let name = name.borrow();
-            (!name.addresses.is_empty()).then(|| name.started + PATIENCE)
+            (!name.addresses.is_empty()).then(|| name.started + REFRESH_WAIT)
         };
         let done = async { name.wait_for(|name| !name.pending).await.is_ok() };
         match deadline {

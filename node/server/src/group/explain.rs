@@ -105,7 +105,7 @@ impl Tenant<'_> {
                 return Err(Box::new(problem));
             }
         };
-        Ok(told(
+        Ok(explanation(
             &deployment,
             revision,
             micros,
@@ -135,7 +135,7 @@ fn too_slow(wall_ms: u64) -> Problem {
     Problem::new(500, code::BUDGET, "Budget exceeded", detail).setting(setting::WALL_MS)
 }
 
-fn told(
+fn explanation(
     deployment: &Deployment,
     revision: Revision,
     micros: u64,

@@ -38,8 +38,8 @@ impl Tenant<'_> {
         class: ReadClass,
         deadline: Mono,
     ) -> Result<Pages, Box<Problem>> {
-        let turn = self.group.exporting.clone().try_acquire_owned();
-        let turn = turn.map_err(|_| Box::new(busy()))?;
+        let permit = self.group.exporting.clone().try_acquire_owned();
+        let permit = permit.map_err(|_| Box::new(busy()))?;
         let hold = self.group.consensus.hold();
         let (view, revision) = self.view(class, deadline).await?;
         let identity = self.group.identity();
@@ -52,35 +52,41 @@ impl Tenant<'_> {
         };
         info!(revision = %source.revision, cells, "export started");
         let exporter = Exporter::new(view, source);
-        let (give, pages) = mpsc::channel(AHEAD);
+        let (sender, pages) = mpsc::channel(AHEAD);
         let stall = Duration::from_millis(self.group.settings.watches.stall_ms);
-        let making = make(self.group.env.clone(), exporter, give, stall, hold.ended());
+        let streaming = stream(
+            self.group.env.clone(),
+            exporter,
+            sender,
+            stall,
+            hold.ended(),
+        );
         self.group.env.tasks.spawn_brief("export", async move {
-            making.await;
-            drop(turn);
+            streaming.await;
+            drop(permit);
         });
         Ok(ReceiverStream::new(pages))
     }
 }
 
-/// Sends the pages. If the view must be released early, as when `no_room` resolves, sends a final
+/// Sends the pages. If the view must be released early, as when `low_space` resolves, sends a final
 /// line with the reason.
-async fn make(
+async fn stream(
     env: Env,
     exporter: Exporter,
-    give: mpsc::Sender<io::Result<Bytes>>,
+    sender: mpsc::Sender<io::Result<Bytes>>,
     stall: Duration,
-    no_room: impl Future<Output = String>,
+    low_space: impl Future<Output = String>,
 ) {
     // Reserve a slot for the final line, so that it fits even if the client stalls.
-    let Ok(last) = give.clone().reserve_owned().await else {
+    let Ok(last) = sender.clone().reserve_owned().await else {
         return;
     };
     let ended = tokio::select! {
         biased;
         () = env.tasks.stopping() => return,
-        why = no_room => Err(why),
-        ended = hand_out(&env, exporter, give, stall) => ended,
+        why = low_space => Err(why),
+        ended = send_pages(&env, exporter, sender, stall) => ended,
     };
     if let Err(why) = ended {
         warn!(why, "export aborted");
@@ -88,10 +94,10 @@ async fn make(
     }
 }
 
-async fn hand_out(
+async fn send_pages(
     env: &Env,
     mut exporter: Exporter,
-    give: mpsc::Sender<io::Result<Bytes>>,
+    sender: mpsc::Sender<io::Result<Bytes>>,
     stall: Duration,
 ) -> Result<(), String> {
     loop {
@@ -118,7 +124,7 @@ async fn hand_out(
         let mut left = page;
         while !left.is_empty() {
             let piece = left.split_to(left.len().min(PIECE_BYTES));
-            match env.within(stall, give.send(Ok(piece))).await {
+            match env.within(stall, sender.send(Ok(piece))).await {
                 Some(Ok(())) => {}
                 Some(Err(_)) => {
                     info!("export aborted: the client disconnected");
@@ -172,16 +178,16 @@ mod tests {
                 cells: false,
             };
             let exporter = Exporter::new(Arc::new(MemoryView::default()), source);
-            let no_room = async move {
+            let low_space = async move {
                 match full {
                     true => "no room".to_owned(),
                     false => std::future::pending().await,
                 }
             };
             // Capacity for only the first of two pages.
-            let (give, mut pages) = mpsc::channel(2);
+            let (sender, mut pages) = mpsc::channel(2);
             let stall = Duration::from_millis(20);
-            make(env.clone(), exporter, give, stall, no_room).await;
+            stream(env.clone(), exporter, sender, stall, low_space).await;
             let mut last = Bytes::new();
             while let Some(page) = pages.recv().await {
                 last = page.unwrap();

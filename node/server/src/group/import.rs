@@ -95,8 +95,9 @@ impl Tenant<'_> {
             )));
         }
         let view = self.partition.view(self.group.consensus.view());
-        let room = is_empty(&*view).and_then(|empty| Ok(empty || Mark::read(&*view)?.is_some()));
-        if !room.map_err(|error| unreadable(&self.group.env.tasks, &error))? {
+        let may_import =
+            is_empty(&*view).and_then(|empty| Ok(empty || Mark::read(&*view)?.is_some()));
+        if !may_import.map_err(|error| unreadable(&self.group.env.tasks, &error))? {
             return Err(Box::new(not_empty()));
         }
         if lines.is_empty() {

@@ -147,7 +147,7 @@ impl Call {
 
     /// Parses the body and leaves it for the handler.
     async fn peek<T: serde::de::DeserializeOwned>(&self, body: &mut Body) -> Result<T> {
-        let (bytes, _share) = self.body(std::mem::take(body)).await?;
+        let (bytes, _permit) = self.body(std::mem::take(body)).await?;
         *body = Body::from(bytes.clone());
         body::json(&bytes)
     }

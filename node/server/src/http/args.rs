@@ -10,27 +10,27 @@ use super::{
     calls::{Call, decode},
     problem::{malformed, too_large},
 };
-use crate::net::share::Share;
+use crate::net::permit::MemoryPermit;
 
 const NO_ARGUMENTS: &str = "{}";
 
 /// Returns the arguments as JSON text, with the memory permit of the body. Every method accepts
 /// both sources; a request that uses both must not contradict itself.
-pub(super) async fn read(call: &Call, body: Body) -> Result<(String, Share), Box<Problem>> {
-    let (bytes, share) = match body.is_end_stream() {
+pub(super) async fn read(call: &Call, body: Body) -> Result<(String, MemoryPermit), Box<Problem>> {
+    let (bytes, permit) = match body.is_end_stream() {
         true => Default::default(),
         false => call.body(body).await?,
     };
     let in_body = body::arguments(&bytes)?;
     let Some(in_url) = parameter(call)? else {
-        return Ok((in_body, share));
+        return Ok((in_body, permit));
     };
     let in_url = body::arguments(in_url.as_bytes())?;
     if in_body.trim() == NO_ARGUMENTS {
-        return Ok((in_url, share));
+        return Ok((in_url, permit));
     }
     if in_url.trim() == NO_ARGUMENTS || same_json(&in_url, &in_body) {
-        return Ok((in_body, share));
+        return Ok((in_body, permit));
     }
     Err(malformed(
         "the 'args' parameter and the request body contain different arguments; send only one",

@@ -71,8 +71,8 @@ async fn run(front: &Front, mut parts: Parts, body: Body) -> HandlerResult {
         setting: "FLOWER_LIMIT_ARGS",
     };
     let read = inner.bodies.read(&inner.env, body, bound, front.deadline());
-    let (bytes, share) = read.await?;
-    parts.extensions.insert(share);
+    let (bytes, permit) = read.await?;
+    parts.extensions.insert(permit);
     let Batch { calls } = serde_json::from_slice(&bytes)
         .map_err(|why| malformed(format!("invalid batch: {why:.200}")))?;
     if !(1..=MAX_CALLS).contains(&calls.len()) {

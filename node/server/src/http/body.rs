@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use super::problem::{malformed, too_large};
 use crate::{
     env::{Env, Mono},
-    net::{forward::SMALL_BYTES, share::Share},
+    net::{forward::SMALL_BYTES, permit::MemoryPermit},
 };
 
 /// A body's size limit, with the names used in its error message.
@@ -41,10 +41,10 @@ impl Budget {
     /// A budget that shrinks with the argument limit, down to an eighth of its full size.
     pub(super) fn new(args_bytes: u64) -> Self {
         let divisor = (flower_api::limits::ARGS_BYTES / args_bytes.max(1)).clamp(1, 8) as u32;
-        let room = |kib: u32| Arc::new(Semaphore::new((kib / divisor) as usize));
+        let pool = |kib: u32| Arc::new(Semaphore::new((kib / divisor) as usize));
         Self {
-            large: room(LARGE_KIB),
-            small: room(SMALL_KIB),
+            large: pool(LARGE_KIB),
+            small: pool(SMALL_KIB),
             divisor,
         }
     }
@@ -60,19 +60,19 @@ impl Budget {
         body: Body,
         bound: Bound,
         deadline: Mono,
-    ) -> Result<(Bytes, Share), Box<Problem>> {
-        refuse_announced(&body, &bound)?;
-        let announced = body.size_hint().upper().unwrap_or(bound.bytes);
-        let bytes = announced.min(bound.bytes);
-        let (room, all) = match bytes <= SMALL_BYTES {
+    ) -> Result<(Bytes, MemoryPermit), Box<Problem>> {
+        check_length(&body, &bound)?;
+        let declared = body.size_hint().upper().unwrap_or(bound.bytes);
+        let bytes = declared.min(bound.bytes);
+        let (pool, all) = match bytes <= SMALL_BYTES {
             true => (&self.small, SMALL_KIB),
             false => (&self.large, LARGE_KIB),
         };
         let kib = u32::try_from(bytes.div_ceil(1024).max(1)).unwrap_or(all);
         let kib = kib.min(all / self.divisor);
-        let permit = match room.clone().try_acquire_many_owned(kib) {
+        let permit = match pool.clone().try_acquire_many_owned(kib) {
             Ok(permit) => Some(Ok(permit)),
-            Err(_) => Box::pin(env.until(deadline, room.clone().acquire_many_owned(kib))).await,
+            Err(_) => Box::pin(env.until(deadline, pool.clone().acquire_many_owned(kib))).await,
         };
         let Some(permit) = permit else {
             return Err(Box::new(
@@ -89,7 +89,7 @@ impl Budget {
         // A body of unknown length reserved the maximum; return what it does not need.
         let used = bytes.len().div_ceil(1024).max(1);
         let permit = permit.map(|mut all| all.split(used).unwrap_or(all));
-        Ok((bytes, permit.map(Share::from).unwrap_or_default()))
+        Ok((bytes, permit.map(MemoryPermit::from).unwrap_or_default()))
     }
 }
 
@@ -103,7 +103,7 @@ pub(super) async fn read(
     bound: Bound,
     deadline: Mono,
 ) -> Result<Bytes, Box<Problem>> {
-    refuse_announced(&body, &bound)?;
+    check_length(&body, &bound)?;
     // Frames are copied, because each one keeps its whole read buffer alive.
     let mut bytes = Vec::with_capacity(usize::try_from(body.size_hint().lower()).unwrap_or(0));
     let (mut yielded, mut timer) = (false, None);
@@ -136,7 +136,7 @@ fn timed_out() -> Box<Problem> {
 }
 
 /// Rejects a body whose declared length exceeds the limit, without reading it.
-fn refuse_announced(body: &Body, bound: &Bound) -> Result<(), Box<Problem>> {
+fn check_length(body: &Body, bound: &Bound) -> Result<(), Box<Problem>> {
     match body.size_hint().lower() > bound.bytes {
         true => Err(too_large(bound.what, bound.bytes, bound.setting)),
         false => Ok(()),

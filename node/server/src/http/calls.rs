@@ -41,7 +41,7 @@ use super::{
 use crate::{
     env::{Fut, Mono},
     metrics::{CallKind, CallOutcome},
-    net::{dial, share::Share},
+    net::{dial, permit::MemoryPermit},
     partition::write::route::Origin,
     service::Components,
     users::tokens::Api,
@@ -193,7 +193,7 @@ impl Call {
                 .insert(standard::AUTHORIZATION, credentials);
         }
         let node = self.node()?;
-        let (bytes, _share) = self.body(std::mem::take(body)).await?;
+        let (bytes, _permit) = self.body(std::mem::take(body)).await?;
         *body = Body::from(bytes.clone());
         let proxy = Proxy {
             node: &node,
@@ -300,13 +300,16 @@ impl Call {
         }
     }
 
-    pub(super) async fn body(&self, body: Body) -> Result<(bytes::Bytes, Share), Box<Problem>> {
+    pub(super) async fn body(
+        &self,
+        body: Body,
+    ) -> Result<(bytes::Bytes, MemoryPermit), Box<Problem>> {
         let inner = &self.front.0;
         let bound = self.args_bound();
         // A batch has reserved the memory for its calls. Waiting for more could deadlock.
-        if let Some(share) = self.parts.extensions.get::<Share>() {
+        if let Some(permit) = self.parts.extensions.get::<MemoryPermit>() {
             let bytes = body::read(&inner.env, body, bound, self.deadline).await?;
-            return Ok((bytes, share.clone()));
+            return Ok((bytes, permit.clone()));
         }
         inner
             .bodies

@@ -70,7 +70,7 @@ impl ConnectionTable {
 
     /// Evicts the connection that has been idle longest, if any. Spares new connections, whose
     /// first request may be in transit.
-    pub(super) fn make_room(&self) {
+    pub(super) fn evict(&self) {
         let (all, now) = (self.all.lock(), self.clock.mono());
         let idle = all.connection_table.iter().filter(|(_, guest)| {
             guest.calls == 0 && !guest.end.is_cancelled() && now - guest.idle >= ARRIVAL

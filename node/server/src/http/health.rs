@@ -52,7 +52,7 @@ fn differ(one: &Verdict, other: &Verdict) -> bool {
 /// Tracks the age of commits that this node knows of but has not applied.
 #[derive(Debug, Default)]
 pub struct Lag {
-    heard: VecDeque<(Mono, u64)>,
+    commits: VecDeque<(Mono, u64)>,
     /// The first commit index that a leader with a quorum confirmed since the start.
     first_commit: Option<u64>,
 }
@@ -74,15 +74,19 @@ impl Lag {
 
     /// Records the commit and applied indexes. Returns the age of the oldest unapplied commit.
     pub fn note(&mut self, now: Mono, committed: u64, applied: u64) -> Duration {
-        if self.heard.back().is_none_or(|(_, last)| committed > *last) {
-            self.heard.push_back((now, committed));
+        if self
+            .commits
+            .back()
+            .is_none_or(|(_, last)| committed > *last)
+        {
+            self.commits.push_back((now, committed));
         }
-        while self.heard.front().is_some_and(|(_, c)| *c <= applied) {
-            self.heard.pop_front();
+        while self.commits.front().is_some_and(|(_, c)| *c <= applied) {
+            self.commits.pop_front();
         }
         // Keep the oldest samples, which determine the lag.
-        self.heard.truncate(1_024);
-        self.heard
+        self.commits.truncate(1_024);
+        self.commits
             .front()
             .map_or(Duration::ZERO, |(at, _)| now - *at)
     }
@@ -99,7 +103,7 @@ struct Progress {
 
 /// The readiness of a serving node. Without a leader it keeps its last verdict, or all nodes would
 /// leave the Service at once.
-fn judge(
+fn readiness(
     consensus: &ConsensusReport,
     Progress { backlog, lag }: Progress,
     leaving: bool,
@@ -138,7 +142,7 @@ fn judge(
 
 impl Front {
     /// Updates the verdict until the node stops.
-    pub(super) async fn judge_readiness(self) -> Result<(), Fatal> {
+    pub(super) async fn track_readiness(self) -> Result<(), Fatal> {
         let inner = &self.0;
         let mut lag = Lag::default();
         loop {
@@ -147,11 +151,11 @@ impl Front {
                 () = inner.env.tick(if ready { READY_EVERY } else { EVERY }) => {}
                 () = inner.env.tasks.stopping() => return Ok(()),
             }
-            self.judge_now(&mut lag);
+            self.update_readiness(&mut lag);
         }
     }
 
-    pub(super) fn judge_now(&self, lag: &mut Lag) {
+    pub(super) fn update_readiness(&self, lag: &mut Lag) {
         let inner = &self.0;
         let leaving = inner.leaving.load(std::sync::atomic::Ordering::Relaxed);
         let last = inner.verdict.load_full();
@@ -176,7 +180,7 @@ impl Front {
                     {
                         Verdict::NotReady("waiting for group 0 to register this group".into())
                     }
-                    false => judge(&report, progress, leaving, &last),
+                    false => readiness(&report, progress, leaving, &last),
                 }
             }
         };
@@ -201,8 +205,8 @@ impl Front {
         let Some(node) = self.running() else {
             return Ok(());
         };
-        let asked = node.group.router.writer().in_flight(bytes::Bytes::new());
-        match self.0.env.within(ALIVE_LIMIT, asked).await {
+        let probe = node.group.router.writer().in_flight(bytes::Bytes::new());
+        match self.0.env.within(ALIVE_LIMIT, probe).await {
             Some(_) => Ok(()),
             None => Err(format!(
                 "the Raft core did not respond within {ALIVE_LIMIT:?}"
@@ -254,7 +258,7 @@ mod tests {
             (Removed, true, false, 0, false, Verdict::Ready, false),
             (Uninitialized, true, false, 0, false, none(), false),
         ] {
-            let verdict = judge(
+            let verdict = readiness(
                 &report(lifecycle, recovered, leader),
                 Progress {
                     backlog: Some(0),
@@ -300,7 +304,7 @@ mod tests {
                 ..Positions::default()
             };
             let progress = lag.progress(Mono(Duration::from_secs(second)), at, confirmed);
-            last = judge(
+            last = readiness(
                 &report(Lifecycle::Member, true, leader),
                 progress,
                 false,

@@ -70,7 +70,7 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
             "an anonymous caller's Idempotency-Key must be a random UUID",
         ));
     }
-    let (args, share) = args::read(&call, body).await?;
+    let (args, permit) = args::read(&call, body).await?;
     let fingerprint = fingerprint(&call, &name, &args)?;
     let node = call.node()?;
     let scope = Scope {
@@ -97,7 +97,7 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
         caller,
     };
     let origin = call.origin();
-    let routed = pin!(node.group.router.mutate(wanted, &share, &origin));
+    let routed = pin!(node.group.router.mutate(wanted, &permit, &origin));
     match scoped(call.log_scope(), routed).await? {
         Routed::There(answer) => match refusal(&answer) {
             Some(problem) => Err(problem),
@@ -181,9 +181,9 @@ async fn run_receipt(call: Call, _: Body) -> HandlerResult {
     let node = call.node()?;
     let origin = call.origin();
     let deadline = origin.deadline;
-    let (leader, asked) = (node.clone(), key.clone());
+    let (leader, lookup_key) = (node.clone(), key.clone());
     let here = move || -> crate::env::Fut<'static, _> {
-        let (node, scope, key) = (leader.clone(), scope.clone(), asked.clone());
+        let (node, scope, key) = (leader.clone(), scope.clone(), lookup_key.clone());
         Box::pin(async move { node.group.receipt(&scope, &key, deadline).await })
     };
     let path = call.parts.uri.path();
@@ -244,7 +244,7 @@ fn stored(key: &IdempotencyKey, receipt: &Receipt) -> HandlerResult {
         Ended::ResultNotKept => (200, None, None),
         Ended::Fault(problem) => (problem.status, None, Some(&**problem)),
     };
-    let told = ReceiptJson {
+    let formatted = ReceiptJson {
         key: key.as_str(),
         state: "stored",
         mutation: &receipt.mutation,
@@ -256,8 +256,8 @@ fn stored(key: &IdempotencyKey, receipt: &Receipt) -> HandlerResult {
         created: rfc3339(receipt.created_ms),
         expires: rfc3339(receipt.until_ms),
     };
-    let told = serde_json::to_string(&told).map_err(unreadable)?;
-    let mut response = json(StatusCode::OK, told);
+    let formatted = serde_json::to_string(&formatted).map_err(unreadable)?;
+    let mut response = json(StatusCode::OK, formatted);
     let headers = response.headers_mut();
     set(headers, names::REVISION, receipt.revision);
     set(headers, names::RECEIPT_EXPIRES, rfc3339(receipt.until_ms));

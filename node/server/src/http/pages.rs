@@ -22,7 +22,7 @@ pub(super) struct Gate {
 }
 
 impl Gate {
-    pub(super) fn judge<B>(&self, request: &http::Request<B>) -> Result<(), Box<Problem>> {
+    pub(super) fn check<B>(&self, request: &http::Request<B>) -> Result<(), Box<Problem>> {
         let headers = request.headers();
         let named = headers.get(header::HOST);
         let named = named.map(|name| String::from_utf8_lossy(name.as_bytes()));
@@ -117,7 +117,7 @@ mod tests {
 
     const HERE: &str = "127.0.0.1:7700";
 
-    fn judged(api: Api, loopback: bool, host: Option<&str>, origin: Option<&str>) -> String {
+    fn rejection(api: Api, loopback: bool, host: Option<&str>, origin: Option<&str>) -> String {
         let gate = Gate {
             api,
             origins: "https://app.example, http://localhost:*".parse().unwrap(),
@@ -129,13 +129,13 @@ mod tests {
                 request = request.header(name, value);
             }
         }
-        let judged = gate.judge(&request.body(()).unwrap());
-        judged.err().and_then(|p| p.setting).unwrap_or_default()
+        let rejection = gate.check(&request.body(()).unwrap());
+        rejection.err().and_then(|p| p.setting).unwrap_or_default()
     }
 
     #[test]
     fn allows_only_listed_origins_and_non_browser_clients() {
-        let page = |api, origin| judged(api, true, Some(HERE), origin);
+        let page = |api, origin| rejection(api, true, Some(HERE), origin);
         for api in [Api::Client, Api::Admin] {
             assert_eq!(page(api, None), "");
             assert_eq!(page(api, Some("http://127.0.0.1:7700")), "", "its own");
@@ -158,7 +158,7 @@ mod tests {
 
     #[test]
     fn a_loopback_node_accepts_only_loopback_host_names() {
-        let named = |loopback, host| judged(Api::Client, loopback, Some(host), None);
+        let named = |loopback, host| rejection(Api::Client, loopback, Some(host), None);
         for here in [
             HERE,
             "localhost",
@@ -181,10 +181,10 @@ mod tests {
             assert_eq!(named(true, other), "FLOWER_AUTH_DIR", "{other}");
             assert_eq!(named(false, other), "", "{other}");
         }
-        assert_eq!(judged(Api::Client, true, None, None), "");
+        assert_eq!(rejection(Api::Client, true, None, None), "");
         // After DNS rebinding, the page's origin matches the foreign host name.
         let led = ("evil.example:7700", "http://evil.example:7700");
-        let led = judged(Api::Admin, false, Some(led.0), Some(led.1));
+        let led = rejection(Api::Admin, false, Some(led.0), Some(led.1));
         assert_eq!(led, "FLOWER_AUTH_DIR");
     }
 }

@@ -22,7 +22,7 @@ use crate::{
     cluster::groups::{Contact, unavailable},
     env::Mono,
     net::{dial::BufferedResponse, forward::NoAnswer},
-    partition::write::route::{doubtful, still},
+    partition::write::route::{mark_response_uncertain, mark_uncertain},
     service::Components,
     users::tokens::Api,
 };
@@ -136,7 +136,7 @@ impl Proxy<'_> {
                 Ok(Attempt::Retry(problem)) | Err(problem) => break problem,
             }
         };
-        Err(still(problem, attempts.uncertain))
+        Err(mark_uncertain(problem, attempts.uncertain))
     }
 
     async fn attempt(&self, group: GroupId, attempts: &mut Attempts) -> Result<Attempt> {
@@ -188,7 +188,8 @@ impl Proxy<'_> {
         }
         let mut answer = sent.map_err(|_| self.partition.moving())?;
         if attempts.uncertain {
-            answer = doubtful(answer, self.parts.headers.contains_key(names::KEY_MINTED));
+            answer =
+                mark_response_uncertain(answer, self.parts.headers.contains_key(names::KEY_MINTED));
         }
         let mut response = Response::new(Body::from(answer.body));
         (*response.status_mut(), *response.headers_mut()) = (answer.status, answer.headers);

@@ -38,7 +38,7 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
         Some(text) => text.parse::<ReadClass>().map_err(malformed)?,
         None => ReadClass::Local,
     };
-    let (args, share) = args::read(&call, body).await?;
+    let (args, permit) = args::read(&call, body).await?;
     let args = match is_canonical(&args) {
         true => args,
         false => {
@@ -56,7 +56,7 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
             let query = node
                 .group
                 .reader
-                .query_key(&key, &share, class, call.deadline);
+                .query_key(&key, &permit, class, call.deadline);
             scoped(call.log_scope(), Box::pin(query).as_mut()).await?
         }
     };

@@ -117,7 +117,7 @@ impl Connections {
             Api::Client => "client port",
             Api::Admin => "admin port",
         };
-        let room = Arc::new(Semaphore::new(self.connections));
+        let capacity = Arc::new(Semaphore::new(self.connections));
         let connection_table = ConnectionTable::new(env.clock.clone());
         let unread = Arc::clone(&self.unread);
         env.tasks.spawn(role, async move {
@@ -126,7 +126,7 @@ impl Connections {
                     biased;
                     () = task_env.tasks.stopping() => return Ok::<(), Fatal>(()),
                     () = closing.cancelled() => break,
-                    accepted = next(&task_env, &mut *listener, &room, &connection_table) => accepted,
+                    accepted = next(&task_env, &mut *listener, &capacity, &connection_table) => accepted,
                 };
                 let (reader, slot) = (unread.reader(), connection_table.enter());
                 let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
@@ -252,7 +252,7 @@ impl Connection {
 async fn next(
     env: &Env,
     listener: &mut dyn Listener,
-    room: &Arc<Semaphore>,
+    capacity: &Arc<Semaphore>,
     connection_table: &ConnectionTable,
 ) -> (
     Box<dyn ByteStream>,
@@ -261,10 +261,10 @@ async fn next(
 ) {
     loop {
         let permit = loop {
-            if room.available_permits() == 0 {
-                connection_table.make_room();
+            if capacity.available_permits() == 0 {
+                connection_table.evict();
             }
-            let free = room.clone().acquire_owned();
+            let free = capacity.clone().acquire_owned();
             if let Some(Ok(permit)) = env.within(POLL_INTERVAL, free).await {
                 break permit;
             }
@@ -331,7 +331,7 @@ impl TimedStream {
     fn linger(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let env = &self.env;
         let begin = || (env.sleep(LINGER), LINGER_BYTES);
-        let (late, room) = self.lingering.get_or_insert_with(begin);
+        let (late, capacity) = self.lingering.get_or_insert_with(begin);
         let mut waste = [0; 8192];
         loop {
             if late.as_mut().poll(cx).is_ready() {
@@ -339,8 +339,8 @@ impl TimedStream {
             }
             let mut buf = ReadBuf::new(&mut waste);
             match Pin::new(&mut self.stream).poll_read(cx, &mut buf) {
-                Poll::Ready(Ok(())) if !buf.filled().is_empty() && *room > 0 => {
-                    *room = room.saturating_sub(buf.filled().len());
+                Poll::Ready(Ok(())) if !buf.filled().is_empty() && *capacity > 0 => {
+                    *capacity = capacity.saturating_sub(buf.filled().len());
                 }
                 Poll::Ready(_) => return Poll::Ready(()),
                 Poll::Pending => return Poll::Pending,

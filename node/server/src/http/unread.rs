@@ -44,7 +44,7 @@ const SMALL_PART: usize = 8;
 
 /// The budget shared by all connections.
 pub(super) struct Unread {
-    room: usize,
+    capacity: usize,
     clock: Arc<dyn Clock>,
     held: Mutex<Held>,
 }
@@ -71,9 +71,9 @@ struct Account {
 }
 
 impl Unread {
-    pub(super) fn new(room: u64, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(super) fn new(capacity: u64, clock: Arc<dyn Clock>) -> Arc<Self> {
         Arc::new(Self {
-            room: usize::try_from(room).unwrap_or(usize::MAX),
+            capacity: usize::try_from(capacity).unwrap_or(usize::MAX),
             clock,
             held: Mutex::default(),
         })
@@ -155,12 +155,16 @@ impl Held {
     /// Closes stalled connections until a response with this body fits, and returns whether it
     /// does. Small and `owed` responses are never rejected. The response's own connection, `own`,
     /// is closed last as long as it is reading.
-    fn make_room(&mut self, room: usize, own: u64, body: &Bytes, owed: bool, now: Mono) -> bool {
+    fn evict(&mut self, capacity: usize, own: u64, body: &Bytes, owed: bool, now: Mono) -> bool {
         let cost = self.cost(body);
         let (owed, all) = (owed || cost <= HEAD + SLICE, self.bytes + cost);
-        let room = if owed { room } else { room - room / SMALL_PART };
+        let capacity = if owed {
+            capacity
+        } else {
+            capacity - capacity / SMALL_PART
+        };
         // The response almost always fits, so no connection is examined.
-        while all > room && all.saturating_sub(self.leaving()) > room {
+        while all > capacity && all.saturating_sub(self.leaving()) > capacity {
             let waiting = self.readers.iter_mut();
             let waiting = waiting.filter(|(_, a)| a.answers > 0 && !a.end.is_cancelled());
             let reads = |a: &Account| now - a.moved < STALL_TIMEOUT;
@@ -265,7 +269,7 @@ impl ResponseBuffer {
         let unread = &reader.unread;
         let now = unread.clock.mono();
         let mut held = unread.held.lock();
-        if !held.make_room(unread.room, reader.id, &data, owed, now) {
+        if !held.evict(unread.capacity, reader.id, &data, owed, now) {
             return None;
         }
         held.add(reader.id, &data, now);

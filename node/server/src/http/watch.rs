@@ -50,7 +50,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
     }
     let allowed = call.identity.admit_watch(&call.front, &call.parts)?;
     let from = call.session_floor(&node, last_event(&call)?);
-    let (bytes, _share) = call.body(body).await?;
+    let (bytes, _permit) = call.body(body).await?;
     let wanted: Open = body::json(&bytes)?;
     // Parsed queries take many times their size in the body, so check the count before waiting.
     node.watches.takes(wanted.queries.len())?;
@@ -100,7 +100,7 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
     reject_url_arguments(&call)?;
     let id = call.last_segment()?;
     let id: WatchId = id.parse().map_err(|_| Box::new(watch::gone()))?;
-    let (bytes, _share) = call.body(body).await?;
+    let (bytes, _permit) = call.body(body).await?;
     let node = call.node()?;
     // The member that serves the watch parses the request, where it blocks nothing else.
     if id.member != node.group.consensus.me().member {

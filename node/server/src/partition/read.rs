@@ -18,7 +18,7 @@ use flower_store::StateView;
 use crate::{
     consensus::{Consensus, Contact},
     env::{Env, Mono},
-    net::share::Share,
+    net::permit::MemoryPermit,
 };
 
 use shared::key::{Etag, Key};
@@ -135,17 +135,20 @@ impl Reader {
             return true;
         }
         let suffices = class == ReadClass::Local && self.consensus.view().applied().is_some();
-        let patience = match suffices {
+        let recovery_deadline = match suffices {
             true => deadline.min(self.consensus.opened() + LEADER_WAIT),
             false => deadline,
         };
         let mut recovered = self.recovered.clone();
         let recovery = recovered.wait_for(|recovered| *recovered);
-        let recovered = matches!(self.env.until(patience, recovery).await, Some(Ok(_)));
-        recovered || patience < deadline
+        let recovered = matches!(
+            self.env.until(recovery_deadline, recovery).await,
+            Some(Ok(_))
+        );
+        recovered || recovery_deadline < deadline
     }
 
-    /// Runs a query with the freshness of `class`. `share` is the memory permit of its arguments.
+    /// Runs a query with the freshness of `class`. `permit` is the memory permit of its arguments.
     ///
     /// # Errors
     /// Those of [`Reader::view`], `no-application`, and application errors.
@@ -153,12 +156,12 @@ impl Reader {
         &self,
         name: &str,
         args: &str,
-        share: &Share,
+        permit: &MemoryPermit,
         class: ReadClass,
         deadline: Mono,
     ) -> Result<QueryResult, Box<Problem>> {
         let key = Key::new(&Partition::ROOT, name, args);
-        self.query_key(&key, share, class, deadline).await
+        self.query_key(&key, permit, class, deadline).await
     }
 
     /// The cached result of a query, if `class` can be served without waiting.
@@ -181,12 +184,12 @@ impl Reader {
     pub(crate) async fn query_key(
         &self,
         key: &Key,
-        share: &Share,
+        permit: &MemoryPermit,
         class: ReadClass,
         deadline: Mono,
     ) -> Result<QueryResult, Box<Problem>> {
         let view = self.view_of(&key.split().0, class, deadline).await?;
-        Self::answer(self.queries.answer(key, share, view, deadline).await?)
+        Self::answer(self.queries.answer(key, permit, view, deadline).await?)
     }
 
     fn answer(answered: query::Answered) -> Result<QueryResult, Box<Problem>> {

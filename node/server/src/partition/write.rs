@@ -30,7 +30,7 @@ use crate::{
     consensus::Consensus,
     env::{Env, Fatal, Fut, Mono, Tasks},
     metrics::Metrics,
-    net::share::Share,
+    net::permit::MemoryPermit,
     workers::Workers,
 };
 use driver::Driver;
@@ -88,7 +88,7 @@ impl Writer {
         writer
     }
 
-    /// Submits a command. Leader only. The command keeps its memory permit `share` until it
+    /// Submits a command. Leader only. The command keeps its memory permit `permit` until it
     /// completes or expires, even if the caller goes away.
     ///
     /// # Errors
@@ -96,11 +96,11 @@ impl Writer {
     pub async fn submit(
         &self,
         work: Command,
-        share: Share,
+        permit: MemoryPermit,
         deadline: Mono,
     ) -> Result<Reply, Refusal> {
         let (answer, answered) = oneshot::channel();
-        if !self.drive(|driver| driver.submit(work, share, deadline, answer)) {
+        if !self.drive(|driver| driver.submit(work, permit, deadline, answer)) {
             return Err(Refusal::NotLeading);
         }
         answered.await.unwrap_or(Err(Refusal::Unknown))

@@ -70,9 +70,9 @@ mod tests {
 
     #[test]
     fn no_filter_enables_logging_of_headers() {
-        let asked = EnvFilter::new("trace,hyper::proto=trace");
+        let filter = EnvFilter::new("trace,hyper::proto=trace");
         let all = tracing_subscriber::registry()
-            .with(asked)
+            .with(filter)
             .with(no_headers());
         tracing::subscriber::with_default(all, || {
             assert!(enabled!(target: "flower_node", Level::TRACE));

@@ -29,7 +29,7 @@ pub(super) struct WorkerState {
     /// The error message of an interrupted call.
     pub stopped: Mutex<Option<String>>,
     /// Whether responses include uncaught exceptions.
-    pub tells: AtomicBool,
+    pub error_details: AtomicBool,
     /// Whether to drop the isolates before the next call.
     pub reset: AtomicBool,
     /// Whether the worker is loading a bundle, and when that last changed.
@@ -134,7 +134,7 @@ impl Isolates {
         deadline: &Deadline,
     ) -> Result<Evaluated, CallError> {
         *self.state.bundle.lock() = Some(call.hash.to_owned());
-        let tells = self.state.tells.load(Ordering::Relaxed);
+        let error_details = self.state.error_details.load(Ordering::Relaxed);
         let isolate = self.isolate(&*call.view, call.hash)?;
         isolate.set_caller(caller);
         let evaluate = match call.purpose {
@@ -145,7 +145,7 @@ impl Isolates {
             isolate, call.name, call.args, call.view, call.stamp, deadline,
         );
         if let (Err(CallError::Refused(problem)), Some(thrown)) = (&mut evaluated, isolate.thrown())
-            && tells
+            && error_details
         {
             problem.detail = format!("{} failed: {}", call.name, thrown.trim_end());
         }

@@ -25,7 +25,7 @@ use crate::env::Mono;
 /// Estimated queued work per awake worker that justifies waking another.
 const BACKLOG: Duration = Duration::from_micros(250);
 /// How long jobs wait behind one call while another worker sleeps.
-const PATIENCE: Duration = Duration::from_millis(2);
+const QUEUE_WAIT: Duration = Duration::from_millis(2);
 /// The longest wake-up that counts, so that one stall does not keep workers asleep for long.
 const MAX_WAKE_UP: Duration = Duration::from_millis(8);
 const CLASSES: [Class; 3] = [Class::Query, Class::Mutation, Class::Watch];
@@ -188,7 +188,7 @@ impl Pool {
             let starts = awake()
                 .flat_map(|(_, w)| &w.running)
                 .map(|call| call.started);
-            (free == 0).then_some((starts.max()? + PATIENCE + self.wake_up, asleep))
+            (free == 0).then_some((starts.max()? + QUEUE_WAIT + self.wake_up, asleep))
         };
         CLASSES.into_iter().filter_map(wake).min()
     }
@@ -210,7 +210,7 @@ impl Pool {
             let behind = jobs.len() > free && self.serving(class).any(|(_, w)| !w.awake);
             Some(
                 now + if behind {
-                    PATIENCE + self.wake_up
+                    QUEUE_WAIT + self.wake_up
                 } else {
                     limit
                 },
@@ -296,7 +296,7 @@ mod tests {
         assert_eq!(pool.next_wake(now), Some((now, 1)));
         assert!(pool.start(0, now).is_none(), "reserved for mutations");
         assert!(pool.start(1, now).is_some());
-        assert_eq!(pool.next_wake(now), Some((now + PATIENCE, 2)));
+        assert_eq!(pool.next_wake(now), Some((now + QUEUE_WAIT, 2)));
 
         let later = now + Duration::from_millis(1);
         assert!(pool.finish(1, 0, later).is_some());
@@ -323,7 +323,7 @@ mod tests {
     #[test]
     fn a_woken_worker_need_not_wake_the_supervisor() {
         let ms = |ms| Mono(Duration::from_millis(ms));
-        for (jobs, expected) in [(1, ms(1_000)), (2, ms(0) + PATIENCE)] {
+        for (jobs, expected) in [(1, ms(1_000)), (2, ms(0) + QUEUE_WAIT)] {
             let mut pool = Pool::new(3);
             (0..jobs).for_each(|_| push(&mut pool, Class::Query));
             pool.wake(1, ms(0));

@@ -90,8 +90,8 @@ async fn a_calls_time_begins_when_its_bundle_is_loaded() {
         load(isolates);
         deadline.passed()
     };
-    let told = workers.run(Purpose::Query, None, late(&env), call).await;
-    assert_eq!(told, Ok(false), "the call must not be interrupted");
+    let interrupted = workers.run(Purpose::Query, None, late(&env), call).await;
+    assert_eq!(interrupted, Ok(false), "the call must not be interrupted");
     let spin = move |isolates: &mut Isolates, deadline: &Deadline| {
         load(isolates);
         while !deadline.passed() {

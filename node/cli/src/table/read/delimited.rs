@@ -46,10 +46,10 @@ impl<'a> Reader<'a> {
         if self.text.skip(|b| b"\r\n\x1a".contains(&b))?.is_none() {
             return Ok(None);
         }
-        let (line, mut cells, mut room) = (self.text.line, Vec::new(), MAX_ROW_BYTES);
+        let (line, mut cells, mut remaining) = (self.text.line, Vec::new(), MAX_ROW_BYTES);
         loop {
-            let cell = self.cell(line, cells.len() + 1, room)?;
-            room = room.saturating_sub(cell.bytes.len());
+            let cell = self.cell(line, cells.len() + 1, remaining)?;
+            remaining = remaining.saturating_sub(cell.bytes.len());
             cells.push(cell);
             if self.text.next()? != Some(self.delimiter) {
                 return Ok(Some(Record { line, cells }));
@@ -62,7 +62,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reads up to the next delimiter or line end.
-    fn cell(&mut self, line: u64, column: usize, room: usize) -> Result<Cell, Invalid> {
+    fn cell(&mut self, line: u64, column: usize, remaining: usize) -> Result<Cell, Invalid> {
         let delimiter = self.delimiter;
         let is_space = move |b| b == b' ' && b != delimiter;
         let is_end = |b| b == delimiter || b == b'\r' || b == b'\n';
@@ -70,7 +70,7 @@ impl<'a> Reader<'a> {
         if self.text.skip(is_space)? == Some(b'"') {
             self.text.next()?;
             cell.quoted = true;
-            self.quoted(&mut cell.bytes, line, column, room)?;
+            self.quoted(&mut cell.bytes, line, column, remaining)?;
             match self.text.skip(is_space)? {
                 Some(byte) if !is_end(byte) => {
                     let why = "text follows a closing quote; quote the whole cell, and write \
@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
         while let Some(byte) = self.text.peek()?.filter(|b| !is_end(*b)) {
             self.text.next()?;
             cell.bytes.push(byte);
-            if cell.bytes.len() > room {
+            if cell.bytes.len() > remaining {
                 return Err(Invalid::too_long(line, "check that the file is CSV"));
             }
         }
@@ -96,7 +96,7 @@ impl<'a> Reader<'a> {
         bytes: &mut Vec<u8>,
         line: u64,
         column: usize,
-        room: usize,
+        remaining: usize,
     ) -> Result<(), Invalid> {
         while let Some(byte) = self.text.next()? {
             if byte == b'"' {
@@ -106,7 +106,7 @@ impl<'a> Reader<'a> {
                 self.text.next()?;
             }
             bytes.push(byte);
-            if bytes.len() > room {
+            if bytes.len() > remaining {
                 return Err(Invalid::too_long(line, "check its closing quote").in_column(column));
             }
         }

@@ -203,7 +203,7 @@ impl Me {
 
     /// Decides whether to accept an authenticated peer. Has no side effects: the caller adopts the
     /// peer's cluster if needed.
-    pub(crate) fn judge(&self, hello: &Hello) -> Admission {
+    pub(crate) fn admission(&self, hello: &Hello) -> Admission {
         let let_in = is_broken(Break::WrongMemberAccepted)
             || hello.purpose == Purpose::Control && is_broken(Break::WipedNodeVotes);
         let mine = self.cluster().filter(|_| hello.group == self.group);
@@ -309,7 +309,7 @@ mod tests {
                     ..hello("c", addressed, 0)
                 };
                 assert_eq!(
-                    knows(mine).await.judge(&hello),
+                    knows(mine).await.admission(&hello),
                     verdict,
                     "{mine:?} {theirs:?}"
                 );
@@ -341,7 +341,7 @@ mod tests {
             (None, hello("c", 3, 0), refuse(Refusal::Member(MemberId(2)))),
             (None, hello("c", 2, 1), refuse(Refusal::Group(GroupId(0)))),
         ] {
-            assert_eq!(me(mine).judge(&hello), verdict, "{hello:?}");
+            assert_eq!(me(mine).admission(&hello), verdict, "{hello:?}");
         }
     }
 

@@ -47,7 +47,7 @@ impl Consensus {
         let report = self.report();
         Survey {
             identity,
-            last_log: last.map(told),
+            last_log: last.map(config_version),
             committed: report.positions.committed,
             revision: report.positions.revision,
             refused: self.refusal(last, &others),
@@ -104,14 +104,14 @@ impl Consensus {
         };
         let now = self.0.env.clock.wall_ms();
         let accepted = Accepted::new(recovery, now, last, address, voters(&metrics), members);
-        let (tell, told) = oneshot::channel();
+        let (sender, receiver) = oneshot::channel();
         let env = self.0.env.clone();
         // Spawned, because a disconnecting caller would otherwise leave the accepted recovery
         // behind for an arbitrary later start.
         self.0.env.tasks.spawn_brief("recovery", async move {
             let saved = save(&env, accepted).await;
             let is_saved = saved.is_ok();
-            let _ = tell.send(saved);
+            let _ = sender.send(saved);
             if is_saved {
                 warn!(%recovery, %last, "recovery accepted; exiting to apply it at the next start");
                 env.sleep(EXIT_DELAY).await;
@@ -121,15 +121,15 @@ impl Consensus {
             }
         });
         let gone = |_| Err("this node is stopping".to_owned());
-        told.await.unwrap_or_else(gone).map_err(refused)
+        receiver.await.unwrap_or_else(gone).map_err(refused)
     }
 
     fn refusal(&self, last: Option<LogPosition>, others: &[Surveyed]) -> Option<String> {
         let metrics = self.metrics();
         // A leader that has lost its quorum still reports itself as leader, so check for quorum
         // contact.
-        let heard = self.contact().map(|heard| heard.at);
-        if let Some(why) = too_early(self.0.env.clock.mono(), self.0.opened, heard) {
+        let contacted = self.contact().map(|contacted| contacted.at);
+        if let Some(why) = too_early(self.0.env.clock.mono(), self.0.opened, contacted) {
             return Some(why);
         }
         let me = self.me().member;
@@ -224,15 +224,15 @@ pub(crate) fn surveyed(
         address,
         voter: voters.iter().any(|set| set.contains(&member)),
         answers,
-        last_log: last.map(told),
+        last_log: last.map(config_version),
         why,
     };
     Surveyed { shown, last }
 }
 
 /// Why it is too early to conclude that there is no leader, if it is.
-fn too_early(now: Mono, opened: Mono, heard: Option<Mono>) -> Option<String> {
-    if heard.is_some_and(|heard| now - heard < RECENT_CONTACT) {
+fn too_early(now: Mono, opened: Mono, contacted: Option<Mono>) -> Option<String> {
+    if contacted.is_some_and(|contacted| now - contacted < RECENT_CONTACT) {
         return Some("the group has a leader, or had one a moment ago".to_owned());
     }
     (now - opened < RECENT_CONTACT).then(|| {
@@ -293,7 +293,7 @@ fn refused(why: String) -> Problem {
     Problem::new(409, code::UNSAFE, "Recovery refused", why)
 }
 
-pub(crate) fn told(position: LogPosition) -> ConfigVersion {
+pub(crate) fn config_version(position: LogPosition) -> ConfigVersion {
     ConfigVersion {
         term: position.term,
         index: position.index,
@@ -365,7 +365,7 @@ mod tests {
     #[test]
     fn refuses_recovery_if_a_live_members_position_is_unknown() {
         let five: Vec<BTreeSet<MemberId>> = vec![(1..=5).map(MemberId).collect()];
-        let said = |answer| surveyed(MemberId(2), "host-2:7701".into(), &five, answer);
+        let member = |answer| surveyed(MemberId(2), "host-2:7701".into(), &five, answer);
         let empty = Response::Vote {
             vote: WireVote {
                 term: 1,
@@ -381,7 +381,7 @@ mod tests {
             (Ok(Response::Failed("busy".into())), Some("(busy)")),
             (Ok(Response::Fence(1)), Some("unexpected response")),
         ] {
-            let why = against(MemberId(1), Some(at(2, 9)), &five, &[said(answer)]);
+            let why = against(MemberId(1), Some(at(2, 9)), &five, &[member(answer)]);
             match expected {
                 None => assert_eq!(why, None),
                 Some(part) => assert!(why.clone().is_some_and(|why| why.contains(part)), "{why:?}"),
@@ -392,14 +392,14 @@ mod tests {
     #[test]
     fn refuses_recovery_soon_after_startup_or_leader_contact() {
         let at = |seconds| Mono(Duration::from_secs(seconds));
-        for (now, heard, expected) in [
+        for (now, contacted, expected) in [
             (105, None, Some("only just started")),
             (105, Some(104), Some("has a leader")),
             (111, Some(104), Some("has a leader")),
             (111, None, None),
             (120, Some(104), None),
         ] {
-            let why = too_early(at(now), at(100), heard.map(at));
+            let why = too_early(at(now), at(100), contacted.map(at));
             match expected {
                 None => assert_eq!(why, None),
                 Some(part) => assert!(why.clone().is_some_and(|why| why.contains(part)), "{why:?}"),

@@ -28,7 +28,7 @@ use crate::{
 };
 
 use super::{
-    asking,
+    inquiry,
     recover::{Surveyed, against, question, surveyed},
 };
 
@@ -187,14 +187,14 @@ impl<'a> FinalSurvey<'a> {
         let until = self.env.clock.mono() + ASK_FOR;
         let mut seeds = self.env.seeds.child("given up").rng();
         loop {
-            let asked = given_up.iter().map(|(member, address)| {
+            let requests = given_up.iter().map(|(member, address)| {
                 let rng = StdRng::from_rng(&mut seeds);
                 async move {
                     let answer = self.ask(*member, address, rng).await;
                     surveyed(*member, address.clone(), voters, answer)
                 }
             });
-            let others = join_all(asked).await;
+            let others = join_all(requests).await;
             let against = |others: &[Surveyed]| {
                 against(
                     self.identity.member,
@@ -231,7 +231,7 @@ impl<'a> FinalSurvey<'a> {
             client_address: String::new(),
             recovery: self.identity.recovery,
         };
-        asking::ask(self.env, address, hello, &self.tokens, rng, &self.question).await
+        inquiry::ask(self.env, address, hello, &self.tokens, rng, &self.question).await
     }
 }
 
@@ -310,11 +310,11 @@ pub(crate) fn notify_abandoned(
                 .collect();
             given_up.retain(|_, address| !taken.contains(&**address));
             let links = &consensus.0.links;
-            let asked = given_up.iter().map(|(member, address)| async move {
-                (*member, is_told(links, *member, address).await)
+            let requests = given_up.iter().map(|(member, address)| async move {
+                (*member, notify(links, *member, address).await)
             });
-            for (member, told) in join_all(asked).await {
-                if told {
+            for (member, notified) in join_all(requests).await {
+                if notified {
                     info!(%member, "notified a member that the recovery removed");
                     given_up.remove(&member);
                 }
@@ -326,7 +326,7 @@ pub(crate) fn notify_abandoned(
     });
 }
 
-async fn is_told(links: &Links, member: MemberId, address: &str) -> bool {
+async fn notify(links: &Links, member: MemberId, address: &str) -> bool {
     let greeted = links.greet(member, address, Purpose::Control).await;
     matches!(
         greeted,

@@ -17,7 +17,7 @@ use crate::{
         Raft,
         storage::{
             space,
-            state::{IMAGE_CACHE_BYTES, Image},
+            state::{Image, SNAPSHOT_CACHE_BYTES},
         },
         transport::{
             links::Stream,
@@ -91,7 +91,7 @@ impl Receiver {
         write: &mut WriteHalf<Stream>,
     ) -> Result<Verified, String> {
         let disk = space::look(&self.env).await;
-        if let Some(why) = disk.and_then(|disk| space::refuses_image(&disk, total_bytes)) {
+        if let Some(why) = disk.and_then(|disk| space::refuses_snapshot(&disk, total_bytes)) {
             return Err(why);
         }
         let mut receiving = start(&self.env).await?;
@@ -179,7 +179,7 @@ async fn answer(write: &mut WriteHalf<Stream>, answer: &SnapshotResponse) -> std
 
 async fn start(env: &Env) -> Result<Receiving, String> {
     let disk: Arc<dyn Disk> = env.disk.clone();
-    let work = move || Receiving::start(disk, IMAGE_CACHE_BYTES);
+    let work = move || Receiving::start(disk, SNAPSHOT_CACHE_BYTES);
     match env.run_on(LaneId::Image, work).await {
         Ok(Ok(receiving)) => Ok(receiving),
         Ok(Err(fatal)) => Err(fail(env, &fatal)),

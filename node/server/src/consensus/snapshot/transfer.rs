@@ -184,10 +184,10 @@ pub(crate) async fn send(
     info!(to = %member, address, total_bytes, "sending a snapshot");
     let (mut read, mut write) = tokio::io::split(stream);
     let start = encode(&SnapshotStart { vote, total_bytes });
-    let frames = read_image(links.env(), view);
+    let frames = read_snapshot(links.env(), view);
     let taken = Semaphore::new(WINDOW);
     let env = links.env();
-    let writing = write_image(env, &mut write, start, frames, &taken, outgoing);
+    let writing = write_snapshot(env, &mut write, start, frames, &taken, outgoing);
     let done = tokio::select! {
         // Poll responses first: a refusal explains a failed write.
         biased;
@@ -211,7 +211,7 @@ pub(crate) async fn send(
 }
 
 /// Writes the frames within the bandwidth limit. Returns only on failure, with the cause.
-async fn write_image(
+async fn write_snapshot(
     env: &Env,
     write: &mut WriteHalf<Stream>,
     start: Bytes,
@@ -279,7 +279,7 @@ async fn read_responses(
 
 /// Reads a snapshot's frames on the snapshot thread, a few per job, so that a slow receiver never
 /// blocks the thread.
-fn read_image(env: &Env, view: Arc<StateView>) -> mpsc::Receiver<Result<Bytes, String>> {
+fn read_snapshot(env: &Env, view: Arc<StateView>) -> mpsc::Receiver<Result<Bytes, String>> {
     let (send, frames) = mpsc::channel(1);
     let task_env = env.clone();
     env.tasks.spawn_brief("image reader", async move {

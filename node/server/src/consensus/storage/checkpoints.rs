@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Free space that allows spreading, as a multiple of the checkpoint size.
-const ROOMY: u64 = 256;
+const AMPLE_FACTOR: u64 = 256;
 /// The factors by which the checkpoint size and interval then grow.
 const SPREAD: (u64, u32) = (4, 10);
 
@@ -42,8 +42,8 @@ async fn wait(env: &Env, state: &StateStore, space: &Space, settings: &Consensus
         state.dirtied().await;
     }
     let previous = state.checkpoint_position();
-    let roomy = space.disk().free_bytes / ROOMY > settings.checkpoint_bytes;
-    let (sizes, intervals) = if roomy { SPREAD } else { (1, 1) };
+    let is_ample = space.disk().free_bytes / AMPLE_FACTOR > settings.checkpoint_bytes;
+    let (sizes, intervals) = if is_ample { SPREAD } else { (1, 1) };
     for _ in 0..intervals {
         let before = state.view().applied();
         let filled = async {

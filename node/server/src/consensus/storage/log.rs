@@ -67,7 +67,7 @@ struct Queue {
     waiters: Vec<Waiter>,
     scheduled: bool,
     /// The numbers of flushes scheduled and completed.
-    asked: u64,
+    requested: u64,
     ended: u64,
 }
 
@@ -134,7 +134,7 @@ impl FlushedLog {
     /// The sequence number of the pending flush, if any.
     pub(crate) fn awaited(&self) -> Option<u64> {
         let queue = self.0.queue.lock();
-        (queue.ended < queue.asked).then_some(queue.ended)
+        (queue.ended < queue.requested).then_some(queue.ended)
     }
 
     /// See [`Log::release`].
@@ -150,8 +150,8 @@ impl FlushedLog {
 
 impl Shared {
     fn wait_for_flush(self: &Arc<Self>) -> oneshot::Receiver<()> {
-        let (tell, done) = oneshot::channel();
-        self.enqueue(Waiter::Done(tell));
+        let (sender, done) = oneshot::channel();
+        self.enqueue(Waiter::Done(sender));
         done
     }
 
@@ -162,7 +162,7 @@ impl Shared {
             return;
         }
         queue.scheduled = true;
-        queue.asked += 1;
+        queue.requested += 1;
         drop(queue);
         let shared = self.clone();
         let job = Box::new(move |_: &mut crate::env::LaneLocal| shared.flush());
@@ -192,8 +192,8 @@ impl Shared {
                             stages.iter().for_each(|s| s.set_flushed());
                             callback.io_completed(Ok(()));
                         }
-                        Waiter::Done(tell) => {
-                            let _ = tell.send(());
+                        Waiter::Done(sender) => {
+                            let _ = sender.send(());
                         }
                     }
                 }

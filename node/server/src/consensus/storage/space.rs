@@ -149,7 +149,7 @@ pub(crate) fn why_full(disk: &Disk) -> Option<String> {
 
 /// Rejects a snapshot that would use the reserve. Its file will exceed its contents by an unknown
 /// amount, so this catches only snapshots that certainly do not fit.
-pub(crate) fn refuses_image(disk: &Disk, stored_bytes: u64) -> Option<String> {
+pub(crate) fn refuses_snapshot(disk: &Disk, stored_bytes: u64) -> Option<String> {
     let needed = stored_bytes.saturating_add(disk.reserve_bytes);
     (disk.capacity_bytes > 0 && disk.free_bytes < needed).then(|| {
         format!(
@@ -187,11 +187,11 @@ fn is_full(disk: &Disk) -> bool {
 /// How many leading entries fit without using the last part of the reserve. Entries with zero cost
 /// always fit.
 fn fitting(disk: &Disk, costs: &[u64]) -> usize {
-    let room = disk.free_bytes.checked_sub(disk.reserve_bytes / LAST_PART);
+    let spare = disk.free_bytes.checked_sub(disk.reserve_bytes / LAST_PART);
     let mut all: u64 = 0;
     let fits = costs.iter().take_while(|cost| {
         all = all.saturating_add(**cost);
-        all == 0 || room.is_some_and(|room| all <= room)
+        all == 0 || spare.is_some_and(|spare| all <= spare)
     });
     fits.count()
 }
@@ -311,7 +311,7 @@ mod tests {
             free_bytes: 100 * limits::MIB,
             reserve_bytes: 64 * limits::MIB,
         };
-        let refused = |disk, mib| refuses_image(&disk, mib * limits::MIB).is_some();
+        let refused = |disk, mib| refuses_snapshot(&disk, mib * limits::MIB).is_some();
         assert!(!refused(disk(limits::GIB), 36) && refused(disk(limits::GIB), 37));
         assert!(!refused(disk(0), 200), "nobody knows");
     }

@@ -391,20 +391,20 @@ impl Shared {
         self.note(&entries);
         let mut state = self.state.lock();
         let mut bytes = 0;
-        let mut told = Vec::with_capacity(entries.len());
+        let mut responders = Vec::with_capacity(entries.len());
         for entry in entries {
             if Some(entry.position.index) <= self.replay_until {
                 self.replayed.fetch_add(1, Ordering::Relaxed);
             }
             bytes += step(&mut state, entry.position, &entry.payload)?.bytes;
-            told.extend(entry.responder);
+            responders.extend(entry.responder);
         }
         let full = state.is_full();
         drop(state);
         self.dirty_bytes.fetch_add(bytes, Ordering::Relaxed);
         self.applied.send_replace(applied_at(&self.views.newest()));
         self.dirty.notify_one();
-        for responder in told {
+        for responder in responders {
             responder.send(());
         }
         Ok(full)
@@ -484,7 +484,7 @@ impl RaftStateMachine<Types> for StateStore {
                 let (verified, _one) = match image {
                     Image::Incoming(verified, one) => (verified, Some(one)),
                     Image::Outgoing(view) => {
-                        (Verified::copy_of(view, disk, IMAGE_CACHE_BYTES)?, None)
+                        (Verified::copy_of(view, disk, SNAPSHOT_CACHE_BYTES)?, None)
                     }
                 };
                 let mut state = shared.state.lock();
@@ -514,7 +514,7 @@ impl RaftStateMachine<Types> for StateStore {
 }
 
 /// Page cache size while a snapshot is written.
-pub(crate) const IMAGE_CACHE_BYTES: u64 = 16 << 20;
+pub(crate) const SNAPSHOT_CACHE_BYTES: u64 = 16 << 20;
 
 impl RaftSnapshotBuilder<Types> for StateStore {
     type SnapshotData = Image;

@@ -31,11 +31,11 @@ impl Unarchived {
     /// The first entry that must not be purged; `u64::MAX` if the log is too large to keep any.
     pub fn keep_from(&self, log_bytes: u64, usual_bytes: u64, disk: &Disk) -> u64 {
         // The log's file takes about twice its contents, and the state needs room too.
-        let room = match disk.capacity_bytes {
+        let spare = match disk.capacity_bytes {
             0 => u64::MAX,
             _ => disk.free_bytes.saturating_sub(2 * disk.reserve_bytes) / 4,
         };
-        match log_bytes < room.min(usual_bytes.saturating_mul(MAX_GROWTH)) {
+        match log_bytes < spare.min(usual_bytes.saturating_mul(MAX_GROWTH)) {
             true => self.first(),
             false => u64::MAX,
         }

@@ -194,22 +194,22 @@ impl Purge {
         };
         let metrics = self.metrics();
         let durable = self.state.checkpoint_position().map(|p| p.index);
-        let announced = metrics.snapshot.map(|id| id.index);
-        let announced = match is_broken(Break::PurgePastCheckpoint) {
-            false => announced.min(durable),
-            true => announced,
+        let compaction_point = metrics.snapshot.map(|id| id.index);
+        let compaction_point = match is_broken(Break::PurgePastCheckpoint) {
+            false => compaction_point.min(durable),
+            true => compaction_point,
         };
-        let announced = announced.min(self.archived(log.bytes));
+        let compaction_point = compaction_point.min(self.archived(log.bytes));
         if self.retains_for_snapshot(log.bytes) {
             return;
         }
-        let Some(eager) = purge_upto(log, announced, None, 0) else {
+        let Some(eager) = purge_upto(log, compaction_point, None, 0) else {
             return;
         };
         self.abort_snapshot(log.bytes);
         let matched = recent(&metrics).map(|(_, matched)| matched).min();
         let log_limit = self.log_limit(&metrics, eager);
-        if let Some(upto) = purge_upto(log, announced, matched, log_limit) {
+        if let Some(upto) = purge_upto(log, compaction_point, matched, log_limit) {
             info!(upto, log_bytes = log.bytes, "purging the log");
             for part in parts(log, upto, self.after_bytes) {
                 self.outgoing.release_log(part);
@@ -231,7 +231,7 @@ pub(crate) async fn set_compaction_point(env: &Env, raft: &Raft, state: &StateSt
         return false;
     }
     let mut progress = raft.metrics();
-    let announced = async {
+    let compaction_point = async {
         loop {
             let snapshot = progress.borrow_watched().snapshot.map(|id| id.index);
             if snapshot >= Some(applied.index) || progress.changed().await.is_err() {
@@ -239,7 +239,7 @@ pub(crate) async fn set_compaction_point(env: &Env, raft: &Raft, state: &StateSt
             }
         }
     };
-    let done = env.within(SNAPSHOT_LIMIT, announced).await.is_some();
+    let done = env.within(SNAPSHOT_LIMIT, compaction_point).await.is_some();
     if !done {
         warn!("setting the log compaction point timed out; will retry");
     }
@@ -261,12 +261,12 @@ fn recent(metrics: &RaftMetrics<Types>) -> impl Iterator<Item = (u64, Option<u64
 /// extension is capped at the remaining free space, so it takes at most half of what was free.
 fn snapshot_log_limit(after_bytes: u64, image_bytes: u64, disk: &Disk) -> u64 {
     let known = disk.capacity_bytes > 0;
-    let room = disk.free_bytes.saturating_sub(disk.reserve_bytes);
-    if known && room == 0 {
+    let spare = disk.free_bytes.saturating_sub(disk.reserve_bytes);
+    if known && spare == 0 {
         return 0;
     }
     let usual = after_bytes.saturating_mul(SNAPSHOT_LOG_GROWTH);
-    usual.max(image_bytes.min(room))
+    usual.max(image_bytes.min(spare))
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -276,12 +276,12 @@ struct Log {
     bytes: u64,
 }
 
-/// The index through which to purge, if any. `announced` is covered by both the compaction point
+/// The index through which to purge, if any. `compaction_point` is covered by both the compaction point
 /// and a checkpoint. `matched` is the slowest recent follower's position, which is respected while
 /// the log is smaller than `log_limit`.
 fn purge_upto(
     log: Log,
-    announced: Option<u64>,
+    compaction_point: Option<u64>,
     matched: Option<Option<u64>>,
     log_limit: u64,
 ) -> Option<u64> {
@@ -289,7 +289,7 @@ fn purge_upto(
     let first = log.purged.map_or(0, |purged| purged + 1);
     let entries = (last + 1).saturating_sub(first);
     let keep = (entries / KEEP_PART).max(KEEP_ENTRIES);
-    let mut upto = announced?.min(last.checked_sub(keep)?);
+    let mut upto = compaction_point?.min(last.checked_sub(keep)?);
     if let Some(matched) = matched
         && log.bytes < log_limit
     {
@@ -323,7 +323,7 @@ mod tests {
             bytes,
         };
         let log_limit = 4_000;
-        for (log, announced, matched, expected) in [
+        for (log, compaction_point, matched, expected) in [
             // Nothing is purged without a compaction point.
             (log(None, 999, 1_000), None, None, None),
             // A quarter is kept, and never less than the fixed margin.
@@ -342,8 +342,8 @@ mod tests {
             (log(Some(980), 999, 1_000), Some(999), None, Some(983)),
             (log(Some(990), 999, 1_000), Some(999), None, None),
         ] {
-            let got = purge_upto(log, announced, matched, log_limit);
-            assert_eq!(got, expected, "{log:?} {announced:?} {matched:?}");
+            let got = purge_upto(log, compaction_point, matched, log_limit);
+            assert_eq!(got, expected, "{log:?} {compaction_point:?} {matched:?}");
         }
     }
 

@@ -1,8 +1,8 @@
 //! Groups of nodes in one process, over loopback sockets and real files.
 
 mod hang;
-mod images;
 mod slow;
+mod snapshots;
 mod tail;
 
 use std::{sync::Arc, time::Duration};
@@ -21,7 +21,7 @@ use crate::{
     consensus::{
         Consensus, ConsensusSettings, FixedSecrets, ProposeError, Timing,
         node::{Node, NodeSettings},
-        recovery::{asking, recover::question},
+        recovery::{inquiry, recover::question},
         snapshot::transfer,
         transport::{
             handshake::{Hello, PROTOCOL},
@@ -547,13 +547,14 @@ async fn recovery_counts_only_unreachable_or_replaced_members_as_gone() {
         };
         let rng = StdRng::seed_from_u64(1);
         let question = question(0, 9, None);
-        let asked = asking::ask(&node.env, address, hello, &[token.into()], rng, &question).await;
-        let found = match &asked {
+        let response =
+            inquiry::ask(&node.env, address, hello, &[token.into()], rng, &question).await;
+        let found = match &response {
             Ok(Response::Vote { .. }) => "answers",
             Ok(Response::Failed(_)) => "silent",
             Ok(_) => "something else",
             Err(_) => "gone",
         };
-        assert_eq!(found, expected, "{what}: {asked:?}");
+        assert_eq!(found, expected, "{what}: {response:?}");
     }
 }

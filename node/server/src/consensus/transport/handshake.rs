@@ -263,13 +263,13 @@ pub(crate) async fn dial(
     }
 }
 
-/// Runs the acceptor's side of the handshake. Calls `judge` once the peer has authenticated, and
+/// Runs the acceptor's side of the handshake. Calls `admit` once the peer has authenticated, and
 /// sends any refusal to the peer. The caller sets the timeout.
 pub(crate) async fn accept<F>(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     tokens: &[Arc<str>],
     mut nonce_from: impl FnMut(&mut [u8]),
-    judge: impl FnOnce(Hello) -> F,
+    admit: impl FnOnce(Hello) -> F,
 ) -> Result<Hello, HandshakeError>
 where
     F: Future<Output = Result<Welcome, Refusal>>,
@@ -300,7 +300,7 @@ where
         return Err(HandshakeError::Refused(Refusal::Secret));
     };
     let answer = match &hello {
-        Ok(hello) => judge(hello.clone()).await,
+        Ok(hello) => admit(hello.clone()).await,
         Err(refusal) => Err(refusal.clone()),
     };
     let code = transcript.code(token, ACCEPTOR, &encode(&answer));
@@ -403,8 +403,8 @@ mod tests {
             code: [7; 32],
             answer: Err(refusal),
         };
-        let told = [&[1][..], &[7; 32], &[1, 5, 1, 3, 9, 4]].concat();
-        assert_eq!(encode(&verdict), told);
+        let expected_bytes = [&[1][..], &[7; 32], &[1, 5, 1, 3, 9, 4]].concat();
+        assert_eq!(encode(&verdict), expected_bytes);
         let protocol = u8::try_from(PROTOCOL).unwrap();
         let begins = [1, protocol, 1];
         assert_eq!(encode(&hello())[..3], begins, "protocol, then sender");

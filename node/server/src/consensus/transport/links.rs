@@ -28,7 +28,7 @@ use crate::{
     consensus::{
         contact::Contacts,
         members::identity::Me,
-        recovery::asking,
+        recovery::inquiry,
         types::{WireVote, decode, encode},
     },
     env::{ByteStream, Env, Fatal, Mono},
@@ -217,9 +217,9 @@ impl Links {
         let now = self.env.clock.mono();
         let mut last_logged = self.last_logged.lock();
         last_logged.retain(|_, at| now - *at < LOG_INTERVAL);
-        let news = !last_logged.contains_key(&member);
+        let is_first = !last_logged.contains_key(&member);
         last_logged.entry(member).or_insert(now);
-        news
+        is_first
     }
 
     /// Sends a request to `member` at `address`. The timeout is `limit` plus the [`transit`] time.
@@ -325,7 +325,7 @@ impl Links {
         let hello = hello.ok_or_else(|| "this node has no cluster yet".to_owned())?;
         let tokens = self.secrets.tokens();
         let rng = rand::SeedableRng::from_rng(&mut *self.rng.lock());
-        asking::ask(&self.env, address, hello, &tokens, rng, question).await
+        inquiry::ask(&self.env, address, hello, &tokens, rng, question).await
     }
 
     /// Connects and performs the handshake; `None` on timeout or if this node has no cluster.
@@ -592,7 +592,7 @@ async fn read_responses(
     let mut read = BufReader::new(read);
     let end = tokio::select! {
         () = waiting.ended.cancelled() => return,
-        end = take_answers(&mut read, &waiting, &links.contacts, member) => end,
+        end = take_responses(&mut read, &waiting, &links.contacts, member) => end,
     };
     if end.kind() == io::ErrorKind::InvalidData && links.should_log(member) {
         warn!(%member, error = %end, "invalid response from a peer; closing the connection");
@@ -601,7 +601,7 @@ async fn read_responses(
     waiting.replies.lock().clear();
 }
 
-async fn take_answers(
+async fn take_responses(
     read: &mut BufReader<ReadHalf<Stream>>,
     waiting: &Waiting,
     contacts: &Contacts,

@@ -205,7 +205,7 @@ pub(super) async fn serve(
     write: WriteHalf<Stream>,
 ) -> io::Result<()> {
     let (outbox, frames) = mpsc::unbounded_channel();
-    let (heard, unsent) = (&AtomicBool::new(true), &AtomicU64::new(0));
+    let (received, unsent) = (&AtomicBool::new(true), &AtomicU64::new(0));
     let requests = stream::try_unfold(BufReader::new(read), |mut read| async move {
         let frame = read_frame(&mut read, Purpose::Relay.max_frame()).await?;
         Ok::<_, io::Error>(frame.map(|frame| (frame, read)))
@@ -216,7 +216,7 @@ pub(super) async fn serve(
         requests
             .boxed()
             .try_for_each_concurrent(IN_FLIGHT + 1, |(number, request)| async move {
-                heard.store(true, Relaxed);
+                received.store(true, Relaxed);
                 let handler = links.relay_handler.lock().upgrade();
                 let mut response = Bytes::new();
                 if let Some(handler) = handler.filter(|_| number != PING) {
@@ -236,12 +236,12 @@ pub(super) async fn serve(
         biased;
         ended = respond => ended,
         ended = send_all(write, frames, sent) => ended,
-        () = silence(links.env(), heard) => Ok(()),
+        () = silence(links.env(), received) => Ok(()),
     }
 }
 
-async fn silence(env: &Env, heard: &AtomicBool) {
-    while heard.swap(false, Relaxed) {
+async fn silence(env: &Env, received: &AtomicBool) {
+    while received.swap(false, Relaxed) {
         env.sleep(SERVER_IDLE).await;
     }
 }

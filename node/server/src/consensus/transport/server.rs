@@ -94,9 +94,9 @@ impl Server {
 
     /// Accepts until the node stops.
     async fn run(self, mut listener: Box<dyn Listener>) -> Result<(), Fatal> {
-        let room = Arc::new(Semaphore::new(CONNECTIONS));
+        let slots = Arc::new(Semaphore::new(CONNECTIONS));
         loop {
-            let Ok(place) = room.clone().acquire_owned().await else {
+            let Ok(place) = slots.clone().acquire_owned().await else {
                 return Ok(());
             };
             let accepted = tokio::select! {
@@ -149,7 +149,7 @@ impl Server {
             &mut stream,
             &tokens,
             |nonce| self.links.fill(nonce),
-            |hello| self.judge(hello),
+            |hello| self.admission(hello),
         );
         let hello = match self.env.within(CONNECT_LIMIT, handshake).await {
             Some(Ok(hello)) => hello,
@@ -165,7 +165,7 @@ impl Server {
         };
         let (read, write) = tokio::io::split(stream);
         let served = match hello.purpose {
-            Purpose::Image => self.take_image(read, write).await,
+            Purpose::Image => self.take_snapshot(read, write).await,
             Purpose::Relay => super::relay::serve(&self.links, read, write).await,
             purpose => self.answer_all(purpose, read, write).await,
         };
@@ -189,9 +189,9 @@ impl Server {
         let mut logged_refusals = self.logged_refusals.lock();
         logged_refusals.retain(|_, at| now - *at < REFUSAL_LOG_INTERVAL);
         let key = (from.ip(), why.to_owned());
-        let news =
+        let is_new =
             logged_refusals.len() < MAX_LOGGED_REFUSALS && !logged_refusals.contains_key(&key);
-        if news {
+        if is_new {
             logged_refusals.insert(key, now);
             warn!(%from, why, "rejected a peer");
         } else {
@@ -199,9 +199,9 @@ impl Server {
         }
     }
 
-    async fn judge(&self, hello: Hello) -> Result<Welcome, Refusal> {
+    async fn admission(&self, hello: Hello) -> Result<Welcome, Refusal> {
         let me = self.links.me();
-        match me.judge(&hello) {
+        match me.admission(&hello) {
             Admission::Accept => {}
             Admission::Refuse(refusal) => return Err(refusal),
             Admission::Outlived(by) => {
@@ -242,7 +242,7 @@ impl Server {
         })
     }
 
-    async fn take_image(
+    async fn take_snapshot(
         &self,
         mut read: ReadHalf<Stream>,
         mut write: WriteHalf<Stream>,
@@ -355,7 +355,7 @@ impl Server {
             return Ok(Response::Failed(self.links.went_back(had).await));
         }
         if taken.as_ref().is_ok_and(is_taken) {
-            self.failover.heard(append.vote);
+            self.failover.record_contact(append.vote);
         }
         if let Some(word) = &append.word
             && taken.as_ref().is_ok_and(is_taken)

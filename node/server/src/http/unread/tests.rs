@@ -28,9 +28,9 @@ impl Clock for ManualClock {
     }
 }
 
-fn unread(room: u64) -> (Arc<Unread>, Arc<ManualClock>) {
+fn unread(capacity: u64) -> (Arc<Unread>, Arc<ManualClock>) {
     let clock = Arc::new(ManualClock::default());
-    (Unread::new(room, clock.clone()), clock)
+    (Unread::new(capacity, clock.clone()), clock)
 }
 
 fn answer(reader: &Arc<Reader>, data: &Bytes) -> Response {

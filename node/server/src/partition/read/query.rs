@@ -28,7 +28,7 @@ use parking_lot::{Mutex, MutexGuard};
 use crate::{
     consensus::Consensus,
     env::{Env, Mono},
-    net::share::Share,
+    net::permit::MemoryPermit,
     partition::write::prepare::no_application,
     workers::{Workers, no_worker},
 };
@@ -123,7 +123,7 @@ impl Queries {
         })
     }
 
-    /// The outcome of `key` in `view` or a later view. `share` is the memory permit of its
+    /// The outcome of `key` in `view` or a later view. `permit` is the memory permit of its
     /// arguments.
     ///
     /// # Errors
@@ -131,27 +131,28 @@ impl Queries {
     pub async fn answer(
         &self,
         key: &Key,
-        share: &Share,
+        permit: &MemoryPermit,
         view: Arc<StateView>,
         deadline: Mono,
     ) -> Result<Answered, Box<Problem>> {
         let account = account(key);
         if let Some(shared) = key.shared() {
             let answered = self
-                .answer_exact(&shared, account, share, view.clone(), deadline)
+                .answer_exact(&shared, account, permit, view.clone(), deadline)
                 .await?;
             if !answered.outcome.needs_identity() {
                 return Ok(answered);
             }
         }
-        self.answer_exact(key, account, share, view, deadline).await
+        self.answer_exact(key, account, permit, view, deadline)
+            .await
     }
 
     async fn answer_exact(
         &self,
         key: &Key,
         account: Account,
-        share: &Share,
+        permit: &MemoryPermit,
         mut view: Arc<StateView>,
         deadline: Mono,
     ) -> Result<Answered, Box<Problem>> {
@@ -171,7 +172,7 @@ impl Queries {
                 deployment,
                 view: view.clone(),
             };
-            let (landing, own) = match next {
+            let (receiver, own) = match next {
                 Next::Known(outcome) => {
                     return Ok(Answered {
                         outcome,
@@ -190,13 +191,13 @@ impl Queries {
                     }
                     return landed.map(|landed| landed.answered);
                 }
-                Next::Join(landing) => (landing, false),
-                Next::Start(flight, landing) => {
-                    self.start_shared(query(deployment), flight, share.clone(), deadline);
-                    (landing, true)
+                Next::Join(receiver) => (receiver, false),
+                Next::Start(flight, receiver) => {
+                    self.start_shared(query(deployment), flight, permit.clone(), deadline);
+                    (receiver, true)
                 }
             };
-            let landed = landing.map(|landed| landed.unwrap_or_else(|_| Err(shutting_down())));
+            let landed = receiver.map(|landed| landed.unwrap_or_else(|_| Err(shutting_down())));
             // The workers limit how long the caller's own evaluation waits and runs.
             let limit = Duration::from_millis(self.0.workers.limits().wall_ms);
             let landed = match own && deadline - self.0.env.clock.mono() > limit {
@@ -268,17 +269,17 @@ impl Queries {
             }
             registry.queued(key, at)
         };
-        let landing = queued.unwrap_or_else(|(tell, landing)| {
+        let receiver = queued.unwrap_or_else(|(sender, receiver)| {
             let query = Evaluation {
                 key: key.clone(),
                 account,
                 deployment: deployment.clone(),
                 view: view.clone(),
             };
-            self.start_watched(query, tell);
-            landing
+            self.start_watched(query, sender);
+            receiver
         });
-        wait_for_result(landing)
+        wait_for_result(receiver)
             .await
             .map(|landed| landed.answered.outcome)
     }
@@ -398,9 +399,9 @@ fn landed(outcome: Arc<Outcome>, view: &StateView, deployment: &Arc<str>) -> Lan
 
 /// Waits for an evaluation that another caller may have started.
 async fn wait_for_result(
-    mut landing: super::shared::registry::ResultReceiver,
+    mut receiver: super::shared::registry::ResultReceiver,
 ) -> Result<Landed, Box<Problem>> {
-    let landed = landing.wait_for(Option::is_some).await;
+    let landed = receiver.wait_for(Option::is_some).await;
     match landed.as_deref() {
         Ok(Some(landed)) => landed.clone(),
         _ => Err(shutting_down()),

@@ -7,8 +7,8 @@
 pub(crate) mod admission;
 mod frame;
 mod outbox;
+mod quotas;
 mod session;
-mod shares;
 
 use std::{
     collections::BTreeMap,
@@ -47,8 +47,8 @@ pub use crate::metrics::WatchStats;
 use admission::Admission;
 use outbox::Outbox;
 pub use outbox::Stream;
+use quotas::{Claim, Quotas};
 use session::Session;
-use shares::{Claim, Shares};
 
 /// Memory for the ids, arguments and overhead of all watched queries.
 const NAMES_BYTES: u64 = 16 * MIB;
@@ -71,14 +71,14 @@ struct Inner {
     admission: Mutex<Admission>,
     /// A lower rate that anonymous callers must pass first.
     anonymous_admission: Mutex<Admission>,
-    slots: Shares,
-    proxied_slots: Shares,
-    names: Shares,
+    slots: Quotas,
+    proxied_slots: Quotas,
+    names: Quotas,
     /// Each watch's slot, and the bytes of its queries' names and arguments.
     claims: Mutex<BTreeMap<Number, (Claim, Claim)>>,
     /// The memory budget for queued and partly written frames of all watches, in KiB.
-    room: Arc<Semaphore>,
-    room_kib: u32,
+    memory: Arc<Semaphore>,
+    memory_kib: u32,
     rng: Mutex<StdRng>,
     closing: CancellationToken,
     outboxes: Mutex<BTreeMap<Number, (Owner, Outbox)>>,
@@ -117,7 +117,7 @@ impl Watches {
     /// Starts the task that follows applied entries.
     pub fn start(env: &Env, consensus: &Consensus, queries: &Queries, limits: WatchLimits) -> Self {
         // Room for two maximum-size updates, so that one slow client never blocks the others.
-        let room_kib = u32::try_from(limits.step.div_ceil(1024) * 2).unwrap_or(u32::MAX >> 4);
+        let memory_kib = u32::try_from(limits.step.div_ceil(1024) * 2).unwrap_or(u32::MAX >> 4);
         let watches = Self(Arc::new(Inner {
             env: env.clone(),
             consensus: consensus.clone(),
@@ -125,12 +125,12 @@ impl Watches {
             limits,
             admission: Mutex::new(Admission::new(limits.opens)),
             anonymous_admission: Mutex::new(Admission::new(limits.opens * 7 / 8)),
-            slots: Shares::new(limits.watches),
-            proxied_slots: Shares::new(limits.watches),
-            names: Shares::new(NAMES_BYTES),
+            slots: Quotas::new(limits.watches),
+            proxied_slots: Quotas::new(limits.watches),
+            names: Quotas::new(NAMES_BYTES),
             claims: Mutex::default(),
-            room: Arc::new(Semaphore::new(room_kib as usize)),
-            room_kib,
+            memory: Arc::new(Semaphore::new(memory_kib as usize)),
+            memory_kib,
             rng: Mutex::new(env.seeds.child("watches").rng()),
             closing: CancellationToken::new(),
             outboxes: Mutex::default(),
@@ -246,7 +246,7 @@ impl Watches {
             member: inner.consensus.me().member,
             number: self.draw(),
         };
-        let news = Arc::new(Notify::new());
+        let invalidated = Arc::new(Notify::new());
         inner.queries.catch_up();
         {
             let mut registry = inner.queries.registry();
@@ -258,7 +258,7 @@ impl Watches {
             opened.map_err(|why| Box::new(refused(&why)))?;
             inner.claims.lock().insert(id.number, (slot, names));
             registry.watch(wanted.asks.iter().map(|ask| ask.key.clone()));
-            registry.wakes(id.number, news.clone());
+            registry.wakes(id.number, invalidated.clone());
         }
         inner.opened.notify_one();
         let (outbox, stream) = outbox::outbox(inner.env.clock.clone());
@@ -266,7 +266,7 @@ impl Watches {
             .outboxes
             .lock()
             .insert(id.number, ((partition.clone(), caller), outbox.clone()));
-        let session = Session::new(self.clone(), partition, id, news, outbox, wanted);
+        let session = Session::new(self.clone(), partition, id, invalidated, outbox, wanted);
         inner.env.tasks.spawn_brief("watch", session.run());
         Ok((id, stream))
     }
@@ -299,7 +299,7 @@ impl Watches {
     /// Watch statistics.
     pub fn stats(&self) -> WatchStats {
         let inner = &self.0;
-        let used = inner.room_kib as usize - inner.room.available_permits();
+        let used = inner.memory_kib as usize - inner.memory.available_permits();
         let registry = inner.queries.registry();
         WatchStats {
             open: registry.hub.watches() as u64,
@@ -317,11 +317,11 @@ impl Watches {
 
     /// Acquires `kib` KiB of frame memory. While there is too little, disconnects the client that
     /// has been stalled longest, so that a slow client delays the others only briefly.
-    async fn room(&self, kib: u32) -> Option<OwnedSemaphorePermit> {
+    async fn memory(&self, kib: u32) -> Option<OwnedSemaphorePermit> {
         loop {
-            let wait = self.0.room.clone().acquire_many_owned(kib);
-            if let Some(room) = self.0.env.within(STUCK, wait).await {
-                return room.ok();
+            let wait = self.0.memory.clone().acquire_many_owned(kib);
+            if let Some(memory) = self.0.env.within(STUCK, wait).await {
+                return memory.ok();
             }
             self.cut_longest();
         }
@@ -332,7 +332,7 @@ impl Watches {
         let outboxes = self.0.outboxes.lock();
         let stuck = outboxes
             .values()
-            .filter_map(|(_, o)| Some((o.holds_room_since()?, o)));
+            .filter_map(|(_, o)| Some((o.holds_permit_since()?, o)));
         let longest = stuck.min_by_key(|(since, _)| *since);
         if let Some((since, outbox)) = longest
             && now - since >= STUCK

@@ -263,9 +263,9 @@ impl Pace {
         }
     }
 
-    /// The command for the next batch, or one that aborts the backfill if `no_room` is set.
-    fn work(&self, no_room: Option<String>) -> Command {
-        let why = no_room.or_else(|| self.abort_reason.clone());
+    /// The command for the next batch, or one that aborts the backfill if `low_space` is set.
+    fn work(&self, low_space: Option<String>) -> Command {
+        let why = low_space.or_else(|| self.abort_reason.clone());
         let since = self.since;
         Command::Build {
             rows: self.rows,

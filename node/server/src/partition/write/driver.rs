@@ -24,7 +24,7 @@ use super::{Deferred, Writer, WriterParts, prepare, proposer::ToPropose, tracker
 use crate::{
     consensus::Leadership,
     env::{Fatal, Mono},
-    net::share::Share,
+    net::permit::MemoryPermit,
     workers::{Class, Isolates, Request},
 };
 
@@ -37,7 +37,7 @@ struct Waiting {
     deadline: Mono,
     scope: LogScope,
     /// The memory permit of its command.
-    _share: Share,
+    _permit: MemoryPermit,
 }
 
 /// The sequencer and its callers.
@@ -127,7 +127,7 @@ impl Driver {
     pub fn submit(
         &mut self,
         work: Command,
-        share: Share,
+        permit: MemoryPermit,
         deadline: Mono,
         answer: oneshot::Sender<Result<Reply, Refusal>>,
     ) -> Result<(), Fatal> {
@@ -137,7 +137,7 @@ impl Driver {
             answer,
             deadline,
             scope: LogScope::current(),
-            _share: share,
+            _permit: permit,
         };
         self.waiting.insert(ticket, waiting);
         self.step(Event::Arrived {

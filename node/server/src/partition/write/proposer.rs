@@ -73,14 +73,14 @@ fn follow_batch(
     proposal: crate::consensus::Proposal,
 ) {
     let (flushed, applied) = (proposal.flushed, proposal.applied);
-    let tell = writer.clone();
+    let events = writer.clone();
     let tasks = parts.env.tasks.clone();
     parts.env.tasks.spawn_brief("flushed", async move {
         if flushed.wait().await {
-            tell.event(Event::Flushed { batch });
+            events.event(Event::Flushed { batch });
         }
     });
-    let tell = writer.clone();
+    let events = writer.clone();
     parts.env.tasks.spawn_brief("applied", async move {
         let event = match applied.wait().await {
             Ok(_) => Event::Applied { batch },
@@ -91,6 +91,6 @@ fn follow_batch(
                 why: BatchFailure::Unknown,
             },
         };
-        tell.event(event);
+        events.event(event);
     });
 }

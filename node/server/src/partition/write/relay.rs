@@ -17,7 +17,7 @@ use crate::{
     consensus::{Consensus, LeaderInfo, Relay, RelayHandler, Relayed},
     env::Env,
     metrics::{CallKind, CallOutcome, Metrics},
-    net::{scoped::scoped, share::Share},
+    net::{permit::MemoryPermit, scoped::scoped},
 };
 
 /// Larger arguments go over HTTP, where the leader budgets their memory.
@@ -187,8 +187,8 @@ impl Leader {
         let scope = LogScope::new(
             move || tracing::error_span!(target: log_target!(), "call", request_id = id, path),
         );
-        let share = Share::default();
-        let routed = pin!(self.router.mutate(call, &share, &origin));
+        let permit = MemoryPermit::default();
+        let routed = pin!(self.router.mutate(call, &permit, &origin));
         let (response, outcome) = response(scoped(scope, routed).await)?;
         let seconds = (self.env.clock.mono() - begun).as_secs_f64();
         self.metrics.call(CallKind::Mutation, outcome, seconds);

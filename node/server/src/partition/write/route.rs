@@ -22,7 +22,7 @@ use crate::{
     net::{
         dial::BufferedResponse,
         forward::{Forwarder, NoAnswer},
-        share::Share,
+        permit::MemoryPermit,
     },
 };
 
@@ -97,7 +97,7 @@ impl Router {
         self.consensus.leadership().borrow().is_some()
     }
 
-    /// Runs a mutation on the leader. `share` is the memory permit of its arguments.
+    /// Runs a mutation on the leader. `permit` is the memory permit of its arguments.
     ///
     /// # Errors
     /// The sequencer's rejections; `no-quorum` if there is no leader before the deadline; `timeout`
@@ -105,7 +105,7 @@ impl Router {
     pub async fn mutate(
         &self,
         call: Mutation,
-        share: &Share,
+        permit: &MemoryPermit,
         origin: &Origin,
     ) -> Result<Routed, Box<Problem>> {
         let mut maybe = false;
@@ -113,10 +113,12 @@ impl Router {
             match self.next() {
                 Next::Here => {
                     let work = Command::Mutate(call.clone());
-                    let done = self.writer.submit(work, share.clone(), origin.deadline);
+                    let done = self.writer.submit(work, permit.clone(), origin.deadline);
                     match done.await {
                         Ok(reply) => return Ok(Routed::Here(Box::new(reply))),
-                        Err(Refusal::Problem(problem)) => return Err(still(problem, maybe)),
+                        Err(Refusal::Problem(problem)) => {
+                            return Err(mark_uncertain(problem, maybe));
+                        }
                         Err(Refusal::Unknown) => maybe = true,
                         Err(Refusal::NotLeading) => {}
                     }
@@ -127,7 +129,7 @@ impl Router {
                         Err(outcome) => maybe |= outcome == Outcome::Unknown,
                     }
                 }
-                Next::To(_) => return Err(still(Box::new(not_leader()), maybe)),
+                Next::To(_) => return Err(mark_uncertain(Box::new(not_leader()), maybe)),
                 Next::Nowhere => {}
             }
             self.pause(origin, maybe).await?;
@@ -151,13 +153,13 @@ impl Router {
             {
                 Err(p.outcome)
             }
-            Relayed::Response(Err(problem)) => Ok(Err(still(problem, maybe))),
+            Relayed::Response(Err(problem)) => Ok(Err(mark_uncertain(problem, maybe))),
             Relayed::Lost => Err(Outcome::Unknown),
             Relayed::Declined => {
                 let request = forwarded_mutation(call, origin, leader, self.left(origin));
                 let answer = Box::pin(self.forward(request, origin)).await?;
                 Ok(Ok(Routed::There(if maybe {
-                    doubtful(answer, call.minted)
+                    mark_response_uncertain(answer, call.minted)
                 } else {
                     answer
                 })))
@@ -200,7 +202,9 @@ impl Router {
     /// The sequencer's rejections; `not-leader` if another node leads.
     pub async fn lead(&self, work: Command, deadline: Mono) -> Result<Reply, Box<Problem>> {
         loop {
-            let done = self.writer.submit(work.clone(), Share::default(), deadline);
+            let done = self
+                .writer
+                .submit(work.clone(), MemoryPermit::default(), deadline);
             match done.await {
                 Ok(reply) => return Ok(reply),
                 Err(Refusal::Problem(problem)) => return Err(problem),
@@ -423,7 +427,7 @@ fn unanswered(leader: &LeaderInfo, at: &str) -> Problem {
 }
 
 /// Keeps the outcome unknown in an error that follows an attempt with an unknown outcome.
-pub(crate) fn still(problem: Box<Problem>, maybe: bool) -> Box<Problem> {
+pub(crate) fn mark_uncertain(problem: Box<Problem>, maybe: bool) -> Box<Problem> {
     let keyed = [code::KEY_REUSED, code::KEY_EXPIRED];
     if maybe && !keyed.contains(&&problem.code[..]) {
         Box::new(problem.unknown())
@@ -432,15 +436,15 @@ pub(crate) fn still(problem: Box<Problem>, maybe: bool) -> Box<Problem> {
     }
 }
 
-/// Like [`still`], for another node's error response. A declared fault under the caller's own key
+/// Like [`mark_uncertain`], for another node's error response. A declared fault under the caller's own key
 /// is exempt: it has a receipt, so it is the outcome of all attempts.
-pub(crate) fn doubtful(answer: BufferedResponse, minted: bool) -> BufferedResponse {
+pub(crate) fn mark_response_uncertain(answer: BufferedResponse, minted: bool) -> BufferedResponse {
     if answer.status.is_success() {
         return answer;
     }
     match serde_json::from_slice::<Problem>(&answer.body) {
         Ok(problem) if minted || !problem.code.starts_with("fault:") => {
-            let problem = still(Box::new(problem), true);
+            let problem = mark_uncertain(Box::new(problem), true);
             let body = serde_json::to_vec(&problem).map_or(answer.body, Bytes::from);
             BufferedResponse { body, ..answer }
         }
@@ -492,8 +496,8 @@ mod tests {
             }
         };
         let outcome = |status, code, minted| {
-            let told = doubtful(answer(status, code), minted);
-            serde_json::from_slice::<Problem>(&told.body)
+            let marked = mark_response_uncertain(answer(status, code), minted);
+            serde_json::from_slice::<Problem>(&marked.body)
                 .unwrap()
                 .outcome
         };

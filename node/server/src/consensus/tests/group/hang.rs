@@ -1,6 +1,6 @@
 //! A leader whose disk hangs.
 
-use super::{images::occupy, leader, same_state, three, until};
+use super::{leader, same_state, snapshots::occupy, three, until};
 use crate::env::LaneId;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

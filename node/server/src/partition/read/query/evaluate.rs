@@ -17,7 +17,7 @@ use flower_store::StateView;
 use super::{Key, Landed, Outcome, Queries, index, landed};
 use crate::{
     env::Mono,
-    net::share::Share,
+    net::permit::MemoryPermit,
     partition::read::shared::{
         evaluation::{read_stamp, unreadable},
         registry::ResultSender,
@@ -71,7 +71,7 @@ impl Queries {
         &self,
         query: Evaluation,
         flight: u64,
-        share: Share,
+        permit: MemoryPermit,
         deadline: Mono,
     ) {
         let (workers, query) = (&self.0.workers, Arc::new(query));
@@ -83,7 +83,7 @@ impl Queries {
             queries
                 .registry()
                 .finish_flight(&finished.key, flight, landed);
-            drop(share);
+            drop(permit);
         };
         let admitted = workers.admit(&request);
         let submit = |()| workers.submit(request, self.job(query.clone()), done);
@@ -94,7 +94,7 @@ impl Queries {
     }
 
     /// Queues the evaluation of a watched query. Calls may join it once it runs.
-    pub(super) fn start_watched(&self, query: Evaluation, tell: ResultSender) {
+    pub(super) fn start_watched(&self, query: Evaluation, sender: ResultSender) {
         let query = Arc::new(query);
         let deadline = self.0.env.clock.mono() + WATCH_WAIT;
         let request = Request {
@@ -130,9 +130,9 @@ impl Queries {
                 }
             }
             queries.registry().dequeue(key, index(&finished.view));
-            let _ = tell.send(Some(landed));
+            let _ = sender.send(Some(landed));
         };
-        // This fails only during shutdown. Dropping `tell` then ends the watches' wait.
+        // This fails only during shutdown. Dropping `sender` then ends the watches' wait.
         if self.0.workers.submit(request, work, done).is_err() {
             self.registry().dequeue(&query.key, index(&query.view));
         }

@@ -210,16 +210,16 @@ impl Cache {
         if bytes > largest || outcome.is_shaky() || kept == Kept::Reads {
             self.release(key);
         }
-        self.make_room()
+        self.evict()
     }
 
     /// Changes the size limit. Returns the queries that were evicted entirely.
     pub fn resize(&mut self, limit: u64) -> Vec<Key> {
         self.limit = limit;
-        self.make_room()
+        self.evict()
     }
 
-    fn make_room(&mut self) -> Vec<Key> {
+    fn evict(&mut self) -> Vec<Key> {
         let mut gone = Vec::new();
         while self.stats.bytes > self.limit
             && let Some((rank, first)) = self.order.first_key_value()

@@ -3,8 +3,8 @@
 //! Its inputs are writes and evaluation outcomes. Its outputs are the invalidated watches and the
 //! contents of their updates. It evaluates and sends nothing itself. Positions are log indexes.
 
-mod news;
-mod told;
+mod invalidation;
+mod sent;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +23,7 @@ use super::{
 pub type Number = u128;
 
 /// Estimated overhead of a watched query beyond its key and id.
-const ASK_BYTES: u64 = 320;
+const SUBSCRIPTION_BYTES: u64 = 320;
 /// The hub's limits.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
@@ -65,12 +65,15 @@ pub enum Refused {
 
 /// A changed outcome to send to a watch.
 #[derive(Debug, Clone)]
-pub struct Told {
+pub struct ChangedResult {
     /// Id of the query.
     pub id: Arc<str>,
     /// Its outcome.
     pub outcome: Arc<Outcome>,
 }
+
+#[doc(hidden)]
+pub use ChangedResult as Told;
 
 /// The state of all watches on this node.
 #[derive(Debug)]
@@ -82,7 +85,7 @@ pub struct Hub {
     last_id: Id,
     index: Index,
     /// Queries with an unknown read set, which any write invalidates.
-    blind: BTreeSet<Id>,
+    untracked: BTreeSet<Id>,
     /// Failed queries and their retry times, in milliseconds.
     retries: BTreeMap<Id, u64>,
     /// Writes through this index have been processed.
@@ -94,7 +97,7 @@ pub struct Hub {
 #[derive(Debug, Default)]
 struct Watch {
     names: BTreeMap<Arc<str>, Id>,
-    asks: BTreeMap<Id, Subscription>,
+    subscriptions: BTreeMap<Id, Subscription>,
     /// Queries whose result may differ from the one sent.
     due: BTreeSet<Id>,
     /// The revision that the watch has reached, through an update or because nothing changed.
@@ -110,7 +113,7 @@ struct Subscription {
     /// The index at which the outcome sent is valid; `None` until one is sent.
     as_of: Option<u64>,
     /// The ETag last sent under each id.
-    told: BTreeMap<Arc<str>, Option<Etag>>,
+    sent: BTreeMap<Arc<str>, Option<Etag>>,
 }
 
 #[derive(Debug)]
@@ -138,7 +141,7 @@ impl Hub {
             ids: BTreeMap::new(),
             last_id: 0,
             index: Index::default(),
-            blind: BTreeSet::new(),
+            untracked: BTreeSet::new(),
             retries: BTreeMap::new(),
             marked: at,
             revision,
@@ -179,11 +182,16 @@ impl Hub {
     ///
     /// # Errors
     /// See [`Refused`]. The hub is then unchanged.
-    pub fn open(&mut self, number: Number, asks: &[Ask], at: Revision) -> Result<(), Refused> {
+    pub fn open(
+        &mut self,
+        number: Number,
+        subscriptions: &[Ask],
+        at: Revision,
+    ) -> Result<(), Refused> {
         if self.watches.len() >= self.bounds.watches {
             return Err(Refused::Watches(self.bounds.watches));
         }
-        self.check(&BTreeSet::new(), 0, asks)?;
+        self.check(&BTreeSet::new(), 0, subscriptions)?;
         let watch = Watch {
             at,
             // The client may have seen that state on another node, but it is applied here by now.
@@ -191,7 +199,7 @@ impl Hub {
             ..Watch::default()
         };
         self.watches.insert(number, watch);
-        for ask in asks {
+        for ask in subscriptions {
             self.add(number, ask);
         }
         Ok(())
@@ -279,9 +287,9 @@ impl Hub {
             distinct.watchers.insert(number);
         }
         watch.names.insert(ask.id.clone(), query);
-        let asked = watch.asks.entry(query).or_default();
-        asked.as_of = None;
-        asked.told.insert(ask.id.clone(), ask.has);
+        let subscription = watch.subscriptions.entry(query).or_default();
+        subscription.as_of = None;
+        subscription.sent.insert(ask.id.clone(), ask.has);
         watch.due.insert(query);
         self.bytes += cost(&ask.id, &ask.key);
     }
@@ -300,7 +308,7 @@ impl Hub {
             failures: 0,
         };
         self.queries.insert(query, distinct);
-        self.blind.insert(query);
+        self.untracked.insert(query);
         query
     }
 
@@ -310,12 +318,12 @@ impl Hub {
         let query = watch.names.remove(id)?;
         let distinct = self.queries.get_mut(&query)?;
         self.bytes = self.bytes.saturating_sub(cost(id, &distinct.key));
-        let asked = watch.asks.get_mut(&query)?;
-        asked.told.remove(id);
-        if !asked.told.is_empty() {
+        let subscription = watch.subscriptions.get_mut(&query)?;
+        subscription.sent.remove(id);
+        if !subscription.sent.is_empty() {
             return None;
         }
-        watch.asks.remove(&query);
+        watch.subscriptions.remove(&query);
         watch.due.remove(&query);
         distinct.watchers.remove(&number);
         if !distinct.watchers.is_empty() {
@@ -325,7 +333,7 @@ impl Hub {
         if let Some(reads) = &distinct.reads {
             self.index.remove(query, reads);
         }
-        self.blind.remove(&query);
+        self.untracked.remove(&query);
         self.retries.remove(&query);
         self.ids.remove(&distinct.key);
         Some(distinct.key)
@@ -368,10 +376,10 @@ impl Hub {
             return None;
         }
         // A failed query that awaits its retry may have changed even though it is not due yet.
-        let waits = watch.asks.iter().any(|(query, asked)| {
+        let waits = watch.subscriptions.iter().any(|(query, subscription)| {
             let retries = self.retries.contains_key(query);
             let distinct = self.queries.get(query).filter(|_| retries);
-            distinct.is_some_and(|distinct| asked.as_of < Some(distinct.touched))
+            distinct.is_some_and(|distinct| subscription.as_of < Some(distinct.touched))
         });
         if watch.due.is_empty() && !waits {
             watch.at = watch.at.max(revision);
@@ -383,7 +391,7 @@ impl Hub {
 
 /// The memory charged for a watched query.
 pub(crate) fn cost(id: &Arc<str>, key: &Key) -> u64 {
-    id.len() as u64 + key.bytes() + ASK_BYTES
+    id.len() as u64 + key.bytes() + SUBSCRIPTION_BYTES
 }
 
 #[cfg(test)]

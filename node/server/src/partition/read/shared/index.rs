@@ -68,11 +68,11 @@ impl Index {
         }
     }
 
-    /// Calls `tell` for each query that a write to `key` may affect, possibly more than once.
-    pub fn touched(&self, space: Space, key: &Bytes, mut tell: impl FnMut(Id)) {
+    /// Calls `visit` for each query that a write to `key` may affect, possibly more than once.
+    pub fn touched(&self, space: Space, key: &Bytes, mut visit: impl FnMut(Id)) {
         let at = (space, key.clone());
         for id in self.keys.get(&at).into_iter().flatten() {
-            tell(*id);
+            visit(*id);
         }
         for (_, length) in self
             .lengths
@@ -84,7 +84,7 @@ impl Index {
             };
             for (window, id) in filed {
                 if window.covers(space, key) {
-                    tell(*id);
+                    visit(*id);
                 }
             }
         }
@@ -190,15 +190,15 @@ mod tests {
             }
             for key in &written {
                 for space in [Space::Meta, Space::Index] {
-                    let mut told = BTreeSet::new();
+                    let mut visited = BTreeSet::new();
                     index.touched(space, &Bytes::copy_from_slice(key), |id| {
-                        told.insert(id);
+                        visited.insert(id);
                     });
                     let expected: BTreeSet<Id> = sets.iter().enumerate()
                         .filter(|(_, (set, stays))| *stays && set.touched_by_key(space, key))
                         .map(|(id, _)| id as Id)
                         .collect();
-                    prop_assert_eq!(told, expected);
+                    prop_assert_eq!(visited, expected);
                 }
             }
             for (id, (set, stays)) in sets.iter().enumerate() {

@@ -38,7 +38,7 @@ pub struct Answered {
 
 /// The waker of each watch.
 pub(crate) type Wakers = BTreeMap<Number, Arc<tokio::sync::Notify>>;
-pub(crate) type News = BTreeSet<Number>;
+pub(crate) type Invalidated = BTreeSet<Number>;
 pub(crate) type ResultSender = watch::Sender<Option<Result<Landed, Box<Problem>>>>;
 
 /// A finished evaluation.
@@ -218,12 +218,12 @@ impl QueryRegistry {
         at: u64,
     ) -> Result<ResultReceiver, (ResultSender, ResultReceiver)> {
         let place = (key.clone(), at);
-        if let Some(landing) = self.queue.get(&place) {
-            return Ok(landing.clone());
+        if let Some(receiver) = self.queue.get(&place) {
+            return Ok(receiver.clone());
         }
-        let (tell, landing) = watch::channel(None);
-        self.queue.insert(place, landing.clone());
-        Err((tell, landing))
+        let (sender, receiver) = watch::channel(None);
+        self.queue.insert(place, receiver.clone());
+        Err((sender, receiver))
     }
 
     /// Removes a finished watch evaluation.
@@ -335,7 +335,7 @@ impl QueryRegistry {
         let left = self.hub.change(number, remove, add)?;
         self.unwatch(left);
         self.watch(add.iter().map(|ask| ask.key.clone()));
-        self.wake(&News::from([number]));
+        self.wake(&Invalidated::from([number]));
         Ok(self.hub.size(number).unwrap_or(0))
     }
 
@@ -356,7 +356,7 @@ impl QueryRegistry {
     pub(crate) fn catch_up(&mut self, ring: &Ring, applied: Revision, now_ms: u64) {
         let last = ring.last();
         let revision = ring.revision().max(applied);
-        let news = match self.hub.queries() {
+        let invalidated = match self.hub.queries() {
             // Without watches, the writes do not matter.
             0 => self.hub.mark(Some(&[]), last, revision, now_ms),
             _ => {
@@ -364,16 +364,16 @@ impl QueryRegistry {
                 self.hub.mark(written.as_deref(), last, revision, now_ms)
             }
         };
-        self.wake(&news);
+        self.wake(&invalidated);
     }
 
     pub(crate) fn tick(&mut self, now_ms: u64) {
-        let news = self.hub.tick(now_ms);
-        self.wake(&news);
+        let invalidated = self.hub.tick(now_ms);
+        self.wake(&invalidated);
     }
 
-    fn wake(&self, news: &News) {
-        for number in news {
+    fn wake(&self, invalidated: &Invalidated) {
+        for number in invalidated {
             if let Some(waker) = self.wakers.get(number) {
                 waker.notify_one();
             }
@@ -409,8 +409,8 @@ mod tests {
         registry.hub.open(1, &[ask("a", "q")], Revision(0)).unwrap();
         let good = outcome(&key, "1", &[7]);
         registry.keep(&key, &landed(good.clone()), true, &ring, 0);
-        let told = BTreeMap::from([(key.clone(), good)]);
-        registry.hub.settle(1, 1, Revision(1), &told);
+        let outcomes = BTreeMap::from([(key.clone(), good)]);
+        registry.hub.settle(1, 1, Revision(1), &outcomes);
         assert!(!registry.hub.has_news(1));
 
         let problem = Problem::new(500, code::BUDGET, "Budget", "too long");
@@ -439,8 +439,8 @@ mod tests {
             let problem = Problem::new(500, code::BUDGET, "Budget", "too many rows");
             let failed = Arc::new(Outcome::new(key, Err(problem), Some(reads.finish())));
             registry.keep(key, &landed(failed.clone()), true, &ring, 0);
-            let told = BTreeMap::from([(key.clone(), failed)]);
-            registry.hub.settle(number, 1, Revision(1), &told);
+            let outcomes = BTreeMap::from([(key.clone(), failed)]);
+            registry.hub.settle(number, 1, Revision(1), &outcomes);
             assert!((2_000..=10_000).contains(&registry.cache_stats().bytes));
         }
         // The write is outside their read sets, so only queries whose read set was evicted are due.

@@ -11,7 +11,7 @@ const LONGEST: Duration = Duration::from_secs(60);
 pub struct Admission {
     a_second: f64,
     /// Available tokens.
-    room: f64,
+    tokens: f64,
     /// Rejected clients that are expected to retry.
     promised: f64,
     last_ms: u64,
@@ -23,7 +23,7 @@ impl Admission {
         let a_second = a_second.max(1) as f64;
         Self {
             a_second,
-            room: a_second,
+            tokens: a_second,
             promised: 0.0,
             last_ms: 0,
         }
@@ -37,10 +37,10 @@ impl Admission {
         let passed = now_ms.saturating_sub(self.last_ms) as f64 / 1_000.0;
         self.last_ms = now_ms.max(self.last_ms);
         let more = passed * self.a_second;
-        self.room = (self.room + more).min(self.a_second);
+        self.tokens = (self.tokens + more).min(self.a_second);
         self.promised = (self.promised - more).max(0.0);
-        if self.room >= 1.0 {
-            self.room -= 1.0;
+        if self.tokens >= 1.0 {
+            self.tokens -= 1.0;
             return Ok(());
         }
         self.promised = (self.promised + 1.0).min(self.a_second * LONGEST.as_secs_f64());

@@ -9,7 +9,7 @@ use flower_api::{
 };
 use serde::Serialize;
 
-use crate::partition::read::shared::hub::Told;
+use crate::partition::read::shared::hub::ChangedResult;
 
 /// Smaller results are copied into their frame, because separate buffers have overhead too.
 const COPIED: usize = 16 << 10;
@@ -89,16 +89,16 @@ impl Frame {
 
     /// Appends an update, errors first. All its changes are valid at `to`.
     #[must_use]
-    pub fn step(mut self, from: Revision, to: Revision, changes: &[Told]) -> Self {
+    pub fn step(mut self, from: Revision, to: Revision, changes: &[ChangedResult]) -> Self {
         let mut values = Vec::with_capacity(changes.len());
-        for told in changes {
-            match &told.outcome.result {
-                Ok(json) => values.push((told, json)),
+        for change in changes {
+            match &change.outcome.result {
+                Ok(json) => values.push((change, json)),
                 Err(problem) => {
                     let mut problem = problem.clone();
                     problem.revision = Some(to);
                     let failed = Failed {
-                        q: Some(told.id.to_string()),
+                        q: Some(change.id.to_string()),
                         to: Some(to),
                         problem,
                     };
@@ -111,9 +111,9 @@ impl Frame {
             frame::STEP
         );
         self.text.push_str(&head);
-        for (i, (told, json)) in values.into_iter().enumerate() {
+        for (i, (change, json)) in values.into_iter().enumerate() {
             let comma = if i > 0 { "," } else { "" };
-            let (q, etag) = (quoted(&told.id), quoted(&told.outcome.etag.to_string()));
+            let (q, etag) = (quoted(&change.id), quoted(&change.outcome.etag.to_string()));
             let head = format!("{comma}{{\"q\":{q},\"etag\":{etag},\"value\":");
             self.text.push_str(&head);
             self.result(json);
@@ -168,13 +168,13 @@ mod tests {
     use super::*;
     use crate::partition::read::shared::key::{Key, Outcome};
 
-    fn told(id: &str, result: Result<String, Problem>) -> Told {
+    fn change(id: &str, result: Result<String, Problem>) -> ChangedResult {
         let key = Key {
             caller: Default::default(),
             name: "q".into(),
             args: "{}".into(),
         };
-        Told {
+        ChangedResult {
             id: id.into(),
             outcome: Arc::new(Outcome::new(&key, result, None)),
         }
@@ -189,13 +189,13 @@ mod tests {
     fn an_update_is_one_json_line_with_verbatim_results() {
         let large = format!("\"{}\"", "x".repeat(COPIED));
         let changes = [
-            told("a\"b", Ok("{\"x\":1.0}".into())),
-            told(
+            change("a\"b", Ok("{\"x\":1.0}".into())),
+            change(
                 "gone",
                 Err(Problem::new(404, "fault:gone", "Gone", "it is")),
             ),
-            told("large", Ok(large.clone())),
-            told("z", Ok("null".into())),
+            change("large", Ok(large.clone())),
+            change("z", Ok("null".into())),
         ];
         let frame = Frame::default()
             .reload("hash")

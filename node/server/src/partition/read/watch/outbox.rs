@@ -48,7 +48,7 @@ struct Inner {
     /// The time since which queued data has not been consumed.
     since: Option<Mono>,
     /// The revision of the last frame that had one.
-    told: Revision,
+    sent: Revision,
     ending: Ending,
     dropped: bool,
     reader: Option<Waker>,
@@ -56,7 +56,7 @@ struct Inner {
 
 struct Waiting {
     pieces: VecDeque<Bytes>,
-    room: Option<OwnedSemaphorePermit>,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -81,14 +81,14 @@ pub fn outbox(clock: Arc<dyn Clock>) -> (Outbox, Stream) {
 }
 
 impl Outbox {
-    /// Queues a frame. The permit `room` is released once it is written.
-    pub fn put(&self, frame: Frame, room: Option<OwnedSemaphorePermit>) {
+    /// Queues a frame. The permit `permit` is released once it is written.
+    pub fn put(&self, frame: Frame, permit: Option<OwnedSemaphorePermit>) {
         let now = self.0.clock.mono();
         let mut inner = self.0.inner.lock();
         inner.since.get_or_insert(now);
-        inner.told = frame.to().unwrap_or(inner.told);
+        inner.sent = frame.to().unwrap_or(inner.sent);
         let pieces = frame.into_pieces().into();
-        inner.frames.push_back(Waiting { pieces, room });
+        inner.frames.push_back(Waiting { pieces, permit });
         inner.wake();
         drop(inner);
         self.0.filled.notify_one();
@@ -102,12 +102,12 @@ impl Outbox {
     }
 
     /// The client's revision once it has read all queued frames.
-    pub fn told(&self) -> Revision {
-        self.0.inner.lock().told
+    pub fn sent(&self) -> Revision {
+        self.0.inner.lock().sent
     }
 
     /// Resolves when the buffer can take another frame.
-    pub async fn has_room(&self) {
+    pub async fn has_capacity(&self) {
         loop {
             let taken = self.0.taken.notified();
             if self.0.inner.lock().frames.len() < FRAMES {
@@ -131,9 +131,9 @@ impl Outbox {
     }
 
     /// The time since which the client has stalled, if its queued frames hold shared memory.
-    pub fn holds_room_since(&self) -> Option<Mono> {
+    pub fn holds_permit_since(&self) -> Option<Mono> {
         let inner = self.0.inner.lock();
-        let holds = inner.frames.iter().any(|frame| frame.room.is_some());
+        let holds = inner.frames.iter().any(|frame| frame.permit.is_some());
         inner.since.filter(|_| holds)
     }
 
@@ -273,18 +273,18 @@ mod tests {
     async fn one_frame_is_written_and_one_waits() {
         let (outbox, mut stream) = outbox(Arc::new(crate::env::RealClock::new()));
         for n in 0..2 {
-            outbox.has_room().await;
+            outbox.has_capacity().await;
             outbox.put(frame(n), None);
         }
-        assert!(outbox.has_room().now_or_never().is_none());
+        assert!(outbox.has_capacity().now_or_never().is_none());
         outbox.put_if_idle(frame(2));
         assert_eq!(
-            outbox.told(),
+            outbox.sent(),
             Revision(1),
             "a dropped frame must not advance the revision"
         );
         assert!(read(&mut stream).await.unwrap().contains("\"to\":0"));
-        outbox.has_room().await;
+        outbox.has_capacity().await;
         assert!(read(&mut stream).await.unwrap().contains("\"to\":1"));
         outbox.put_if_idle(Frame::comment());
         outbox.finish();

@@ -54,18 +54,18 @@ enum Attempt {
     /// Retry after this delay.
     Later(Duration),
     /// Retry once this many KiB of memory are available.
-    Room(u32),
+    NeedsMemory(u32),
 }
 
 /// An update under construction.
 #[derive(Default)]
 struct PendingUpdate {
     /// The changed outcomes.
-    news: BTreeMap<Key, Arc<Outcome>>,
+    changed: BTreeMap<Key, Arc<Outcome>>,
     /// The outcomes that the client already has.
     same: BTreeMap<Key, Etag>,
     /// The memory permit for the changed outcomes.
-    room: Option<OwnedSemaphorePermit>,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 /// One watch.
@@ -73,7 +73,7 @@ pub(super) struct Session {
     watches: Watches,
     partition: Partition,
     id: WatchId,
-    news: Arc<Notify>,
+    invalidated: Arc<Notify>,
     outbox: Outbox,
     allowed: Allowed,
     from: Revision,
@@ -85,7 +85,7 @@ impl Session {
         watches: Watches,
         partition: Partition,
         id: WatchId,
-        news: Arc<Notify>,
+        invalidated: Arc<Notify>,
         outbox: Outbox,
         wanted: Wanted,
     ) -> Self {
@@ -93,7 +93,7 @@ impl Session {
             watches,
             partition,
             id,
-            news,
+            invalidated,
             outbox,
             allowed: wanted.allowed,
             from: wanted.from,
@@ -148,7 +148,7 @@ impl Session {
         let every = Duration::from_millis(self.watches.0.limits.heartbeat_ms);
         let mut beat = self.watches.now() + every;
         loop {
-            if self.has_news() {
+            if self.is_invalidated() {
                 match self.step_or_beat(&mut beat, every).await {
                     Ok(()) => continue,
                     Err(end) => return end,
@@ -156,7 +156,7 @@ impl Session {
             }
             let due = self.watches.0.env.clock.sleep_until(beat);
             tokio::select! {
-                () = self.news.notified() => {}
+                () = self.invalidated.notified() => {}
                 () = due => {
                     if let Err(end) = self.beat() {
                         return end;
@@ -167,7 +167,7 @@ impl Session {
         }
     }
 
-    fn has_news(&self) -> bool {
+    fn is_invalidated(&self) -> bool {
         self.watches
             .0
             .queries
@@ -231,10 +231,10 @@ impl Session {
 
     /// Builds one update once the client is ready. Returns whether anything was sent.
     async fn step(&mut self) -> Result<bool, End> {
-        let mut room = None;
+        let mut permit = None;
         loop {
-            self.outbox.has_room().await;
-            match self.attempt(room.take()).await? {
+            self.outbox.has_capacity().await;
+            match self.attempt(permit.take()).await? {
                 Attempt::Step(frame, held) => {
                     // Check authorization here too, because a busy watch never sends keepalives.
                     (self.allowed)().map_err(End::Failed)?;
@@ -244,9 +244,9 @@ impl Session {
                 }
                 Attempt::Nothing => return Ok(false),
                 Attempt::Later(pause) => self.watches.0.env.sleep(pause).await,
-                Attempt::Room(kib) => {
+                Attempt::NeedsMemory(kib) => {
                     // The partial update is dropped while waiting.
-                    room = self.watches.room(kib).await;
+                    permit = self.watches.memory(kib).await;
                 }
             }
         }
@@ -271,7 +271,7 @@ impl Session {
             Err(_) => return self.check_owner().map(|()| Attempt::Later(PAUSE)),
         };
         let mut made = PendingUpdate {
-            room: held,
+            permit: held,
             ..PendingUpdate::default()
         };
         // Evaluation can be slow and other watches need the memory, so large results are fetched
@@ -288,9 +288,9 @@ impl Session {
             } else {
                 bytes += untold as u64 * outcome.size;
                 self.fits(bytes)?;
-                let now = due.peek().is_none() || self.is_little(bytes, &made.room);
-                if now && self.hold(&mut made.room, bytes)?.is_ok() {
-                    made.news.insert(key, outcome);
+                let now = due.peek().is_none() || self.is_little(bytes, &made.permit);
+                if now && self.hold(&mut made.permit, bytes)?.is_ok() {
+                    made.changed.insert(key, outcome);
                 } else {
                     large.push(key);
                 }
@@ -299,17 +299,17 @@ impl Session {
                 return Ok(Attempt::Later(Duration::ZERO));
             }
         }
-        if let Err(kib) = self.hold(&mut made.room, bytes)? {
-            return Ok(Attempt::Room(kib));
+        if let Err(kib) = self.hold(&mut made.permit, bytes)? {
+            return Ok(Attempt::NeedsMemory(kib));
         }
         for key in large {
             let Some(outcome) = self.outcome(&key, &deployment, &view).await else {
                 return Ok(Attempt::Later(PAUSE));
             };
-            made.news.insert(key, outcome);
+            made.changed.insert(key, outcome);
             if watches.now() >= deadline {
                 // Reserving the full amount up front avoids evaluating them repeatedly.
-                return Ok(Attempt::Room(self.with_more(bytes)));
+                return Ok(Attempt::NeedsMemory(self.with_more(bytes)));
             }
         }
         let at = (index(&view), view.revision());
@@ -334,14 +334,14 @@ impl Session {
 
     /// The KiB to wait for when `bytes` do not fit. Includes headroom, to limit failed attempts.
     fn with_more(&self, bytes: u64) -> u32 {
-        let most = self.watches.0.room_kib / 2;
+        let most = self.watches.0.memory_kib / 2;
         kib_of(bytes).saturating_mul(2).min(most)
     }
 
     /// Whether `bytes` of results may be held while other queries are evaluated.
     fn is_little(&self, bytes: u64, held: &Option<OwnedSemaphorePermit>) -> bool {
         let held = held.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        let part = self.watches.0.room_kib / EARLY_PART;
+        let part = self.watches.0.memory_kib / EARLY_PART;
         kib_of(bytes) <= part || kib_of(bytes) as usize <= held
     }
 
@@ -362,23 +362,23 @@ impl Session {
         made: PendingUpdate,
     ) -> Result<Attempt, End> {
         let PendingUpdate {
-            news,
+            changed,
             same,
-            mut room,
+            mut permit,
         } = made;
         let inner = &self.watches.0;
         let mut registry = inner.queries.registry();
         // The watch's queries may have changed meanwhile.
-        let changes = registry.hub.changes(self.id.number, &news);
-        let bytes = changes.iter().map(|told| told.outcome.size).sum();
-        if let Err(kib) = self.hold(&mut room, bytes)? {
-            return Ok(Attempt::Room(kib));
+        let changes = registry.hub.changes(self.id.number, &changed);
+        let bytes = changes.iter().map(|change| change.outcome.size).sum();
+        if let Err(kib) = self.hold(&mut permit, bytes)? {
+            return Ok(Attempt::NeedsMemory(kib));
         }
-        let room = room.and_then(|mut room| room.split(kib_of(bytes) as usize));
-        let room = room.filter(|room| room.num_permits() > 0);
+        let permit = permit.and_then(|mut permit| permit.split(kib_of(bytes) as usize));
+        let permit = permit.filter(|permit| permit.num_permits() > 0);
         let first = registry.hub.reached(self.id.number).is_none();
         registry.hub.still(self.id.number, at, &same);
-        let reached = registry.hub.settle(self.id.number, at, revision, &news);
+        let reached = registry.hub.settle(self.id.number, at, revision, &changed);
         drop(registry);
         let revision = revision.max(reached);
         let mut frame = Frame::default();
@@ -392,32 +392,32 @@ impl Session {
             (true, true) => frame.and_same(revision),
             // Start from the last revision sent: the client is not notified of revisions that
             // changed nothing for it.
-            (false, _) => frame.step(self.outbox.told(), revision, &changes),
+            (false, _) => frame.step(self.outbox.sent(), revision, &changes),
         };
-        Ok(Attempt::Step(frame, room))
+        Ok(Attempt::Step(frame, permit))
     }
 
-    /// Grows `room` to cover `bytes` of results. If that is not possible now, returns the KiB to
+    /// Grows `permit` to cover `bytes` of results. If that is not possible now, returns the KiB to
     /// wait for.
     fn hold(
         &self,
-        room: &mut Option<OwnedSemaphorePermit>,
+        permit: &mut Option<OwnedSemaphorePermit>,
         bytes: u64,
     ) -> Result<Result<(), u32>, End> {
         self.fits(bytes)?;
         let inner = &self.watches.0;
         let kib = kib_of(bytes);
-        let has = room.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        let has = permit.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
         let lacks = kib.saturating_sub(u32::try_from(has).unwrap_or(u32::MAX));
         if lacks == 0 {
             return Ok(Ok(()));
         }
-        let Ok(more) = inner.room.clone().try_acquire_many_owned(lacks) else {
+        let Ok(more) = inner.memory.clone().try_acquire_many_owned(lacks) else {
             return Ok(Err(self.with_more(bytes)));
         };
-        match room {
-            Some(room) => room.merge(more),
-            None => *room = Some(more),
+        match permit {
+            Some(permit) => permit.merge(more),
+            None => *permit = Some(more),
         }
         Ok(Ok(()))
     }

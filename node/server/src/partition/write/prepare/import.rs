@@ -197,8 +197,8 @@ fn built(
     }
 }
 
-fn answer(told: Imported) -> Prepared {
-    Prepared::Answer(Reply::Imported(told))
+fn answer(progress: Imported) -> Prepared {
+    Prepared::Answer(Reply::Imported(progress))
 }
 
 fn done_already(step: &Step) -> Imported {

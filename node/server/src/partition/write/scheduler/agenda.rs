@@ -83,16 +83,16 @@ impl Agenda {
         self.visit_by(&run.0, self.now);
     }
 
-    /// Marks up to `room` due timers as running and returns them. Partitions take turns.
+    /// Marks up to `capacity` due timers as running and returns them. Partitions take turns.
     pub fn take_due(
         &mut self,
         view: &dyn View,
         now: u64,
-        room: usize,
+        capacity: usize,
     ) -> Result<Vec<Run>, ViewError> {
         let mut runs = Vec::new();
         for _ in 0..VISITS {
-            let due = runs.len() < room && self.next().is_some_and(|at| at <= now);
+            let due = runs.len() < capacity && self.next().is_some_and(|at| at <= now);
             let Some((_, partition)) = due.then(|| self.by_time.pop_first()).flatten() else {
                 break;
             };
@@ -102,7 +102,7 @@ impl Agenda {
                     &partition.within(view),
                     &partition,
                     now,
-                    room - runs.len(),
+                    capacity - runs.len(),
                 )?);
             }
         }
@@ -114,7 +114,7 @@ impl Agenda {
         view: &dyn View,
         partition: &Partition,
         now: u64,
-        room: usize,
+        capacity: usize,
     ) -> Result<Vec<Run>, ViewError> {
         let (mut found, mut later) = (Vec::new(), Vec::new());
         if let Some(deployment) = self.declarations.get(view)?
@@ -127,7 +127,7 @@ impl Agenda {
                 .filter(|(_, job)| job.kind != Kind::Queue)
             {
                 self.has_timers = true;
-                let limit = found.len() + room;
+                let limit = found.len() + capacity;
                 jobs::upcoming(view, deployment, name, |due| {
                     if due.at > now {
                         later.push(due.at);
@@ -140,14 +140,14 @@ impl Agenda {
                 })?;
             }
         }
-        if let Some(at) = (found.len() >= room)
+        if let Some(at) = (found.len() >= capacity)
             .then_some(now)
             .or(later.into_iter().min())
         {
             self.visit_by(partition, at);
         }
         found.sort();
-        found.truncate(room);
+        found.truncate(capacity);
         self.running.extend(found.iter().cloned());
         Ok(found)
     }

@@ -74,8 +74,8 @@ fn another_deployment_or_evicted_history_is_a_miss() {
     ring.reset(20);
     assert_eq!(value(cache.find(&q, "live", 20, &ring)), None);
     // The read set is unknown, or the result is too large.
-    let blind = Arc::new(Outcome::new(&q, Ok("1".into()), None));
-    cache.put(&q, &live, 20, &blind, false);
+    let untracked = Arc::new(Outcome::new(&q, Ok("1".into()), None));
+    cache.put(&q, &live, 20, &untracked, false);
     let large = outcome(&q, &"x".repeat(1 << 19), b"a");
     cache.put(&q, &live, 20, &large, false);
     assert_eq!(value(cache.find(&q, "live", 20, &ring)), None);

@@ -93,7 +93,7 @@ fn enforces_limits_and_a_rejection_changes_nothing() {
     rest.sort();
     assert_eq!(rest, [key("a"), key("b")]);
     assert_eq!((hub.watches(), hub.queries(), hub.bytes()), (0, 0, 0));
-    assert!(hub.index.is_empty() && hub.blind.is_empty() && hub.ids.is_empty());
+    assert!(hub.index.is_empty() && hub.untracked.is_empty() && hub.ids.is_empty());
 }
 
 #[test]
@@ -143,11 +143,15 @@ fn reevaluates_an_exception_when_its_read_set_is_written() {
     let thrown = Arc::new(Outcome::new(&key("q"), Err(problem), Some(reads.finish())));
     hub.learn(&key("q"), 1, &thrown, &ring, 0);
     hub.settle(1, 1, Revision(1), &BTreeMap::from([(key("q"), thrown)]));
-    for (index, cell, news) in [(2, 9, false), (3, 7, true)] {
+    for (index, cell, invalidated) in [(2, 9, false), (3, 7, true)] {
         let write = written(index, &[cell]);
         ring.note(write.clone());
-        let told = hub.mark(Some(&[write]), index, Revision(index), 0);
-        assert_eq!((!told.is_empty(), hub.has_news(1)), (news, news), "{index}");
+        let changed = hub.mark(Some(&[write]), index, Revision(index), 0);
+        assert_eq!(
+            (!changed.is_empty(), hub.has_news(1)),
+            (invalidated, invalidated),
+            "{index}"
+        );
     }
 }
 
@@ -166,8 +170,8 @@ fn does_not_resend_a_result_that_the_client_has() {
     hub.learn(&key("q"), 5, &result, &ring, LIVE);
     let outcomes = BTreeMap::from([(key("q"), result)]);
     let changes = hub.changes(1, &outcomes);
-    let told: Vec<&str> = changes.iter().map(|told| &*told.id).collect();
-    assert_eq!(told, ["b"]);
+    let changed: Vec<&str> = changes.iter().map(|changed| &*changed.id).collect();
+    assert_eq!(changed, ["b"]);
     assert_eq!(hub.settle(1, 5, Revision(5), &outcomes), Revision(3));
     assert_eq!(hub.same(1), Some(Revision(5)));
 }
@@ -277,10 +281,10 @@ impl Walk {
     fn catch_up(&mut self) {
         let written = self.ring.since(self.hub.marked());
         let last = self.ring.last();
-        let news = self
+        let invalidated = self
             .hub
             .mark(written.as_deref(), last, Revision(last), LIVE);
-        assert!(news.iter().all(|number| self.hub.has_news(*number)));
+        assert!(invalidated.iter().all(|number| self.hub.has_news(*number)));
     }
 
     fn evaluate(&mut self, query: usize, at: u64) -> Arc<Outcome> {
@@ -311,11 +315,11 @@ impl Walk {
         let changes = self.hub.changes(number, &outcomes);
         self.hub.settle(number, at, Revision(at), &outcomes);
         let (model, as_of) = self.models.get_mut(&number).unwrap();
-        for told in changes {
-            let json = told.outcome.result.as_ref().unwrap();
+        for changed in changes {
+            let json = changed.outcome.result.as_ref().unwrap();
             let text = String::from_utf8(json.to_vec()).unwrap();
-            assert_ne!(model.get(&told.id), Some(&text), "sent twice");
-            model.insert(told.id, text);
+            assert_ne!(model.get(&changed.id), Some(&text), "sent twice");
+            model.insert(changed.id, text);
         }
         assert!(*as_of <= at, "the client went back in time");
         *as_of = at;
@@ -419,7 +423,7 @@ proptest! {
         }
         walk.hub.close(1);
         walk.hub.close(2);
-        prop_assert!(walk.hub.index.is_empty() && walk.hub.blind.is_empty());
+        prop_assert!(walk.hub.index.is_empty() && walk.hub.untracked.is_empty());
         prop_assert_eq!(walk.hub.bytes(), 0);
     }
 }

@@ -1,7 +1,10 @@
 //! In-process nodes on loopback, and a small HTTP client.
 #![allow(dead_code, clippy::disallowed_methods)]
 
+// The paths are explicit because `flower-load` includes this file.
+#[path = "support/group.rs"]
 pub mod group;
+#[path = "support/watch.rs"]
 mod watch;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};

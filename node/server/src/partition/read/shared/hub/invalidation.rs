@@ -27,12 +27,12 @@ impl Hub {
         revision: Revision,
         now_ms: u64,
     ) -> BTreeSet<Number> {
-        let mut news = BTreeSet::new();
+        let mut invalidated = BTreeSet::new();
         match written {
             None if last > self.marked => {
                 let all: Vec<Id> = self.queries.keys().copied().collect();
                 for query in all {
-                    self.touch(query, last, now_ms, &mut news);
+                    self.touch(query, last, now_ms, &mut invalidated);
                 }
             }
             None => {}
@@ -40,26 +40,26 @@ impl Hub {
                 let marked = self.marked;
                 let skips = |w: &Written| is_broken(Break::WatchSkips) && w.index.is_multiple_of(8);
                 for one in written.iter().filter(|w| w.index > marked && !skips(w)) {
-                    let mut touched = self.blind.clone();
+                    let mut touched = self.untracked.clone();
                     for (space, key) in one.keys.iter() {
                         self.index.touched(*space, key, |query| {
                             touched.insert(query);
                         });
                     }
                     for query in touched {
-                        self.touch(query, one.index, now_ms, &mut news);
+                        self.touch(query, one.index, now_ms, &mut invalidated);
                     }
                 }
             }
         }
         self.marked = self.marked.max(last);
         self.revision = self.revision.max(revision);
-        news
+        invalidated
     }
 
     /// Returns the watches whose failed queries are due for a retry.
     pub fn tick(&mut self, now_ms: u64) -> BTreeSet<Number> {
-        let mut news = BTreeSet::new();
+        let mut invalidated = BTreeSet::new();
         let ready: Vec<Id> = self
             .retries
             .iter()
@@ -75,14 +75,14 @@ impl Hub {
             for number in &distinct.watchers {
                 if let Some(watch) = self.watches.get_mut(number) {
                     watch.due.insert(query);
-                    news.insert(*number);
+                    invalidated.insert(*number);
                 }
             }
         }
-        news
+        invalidated
     }
 
-    fn touch(&mut self, query: Id, index: u64, now_ms: u64, news: &mut BTreeSet<Number>) {
+    fn touch(&mut self, query: Id, index: u64, now_ms: u64, invalidated: &mut BTreeSet<Number>) {
         let Some(distinct) = self.queries.get_mut(&query) else {
             return;
         };
@@ -94,10 +94,11 @@ impl Hub {
             let Some(watch) = self.watches.get_mut(number) else {
                 continue;
             };
-            let asked = watch.asks.get(&query);
-            if asked.is_some_and(|asked| asked.as_of < Some(distinct.touched)) {
+            let subscription = watch.subscriptions.get(&query);
+            if subscription.is_some_and(|subscription| subscription.as_of < Some(distinct.touched))
+            {
                 watch.due.insert(query);
-                news.insert(*number);
+                invalidated.insert(*number);
             }
         }
     }
@@ -153,8 +154,8 @@ impl Hub {
             distinct.reads = outcome.reads.clone();
         }
         match distinct.reads {
-            Some(_) => self.blind.remove(&query),
-            None => self.blind.insert(query),
+            Some(_) => self.untracked.remove(&query),
+            None => self.untracked.insert(query),
         };
     }
 
@@ -167,7 +168,7 @@ impl Hub {
             && let Some(old) = distinct.reads.take()
         {
             self.index.remove(query, &old);
-            self.blind.insert(query);
+            self.untracked.insert(query);
         }
     }
 }

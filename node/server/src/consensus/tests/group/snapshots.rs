@@ -54,17 +54,17 @@ async fn refuses_a_snapshot_while_installing_one_whose_sender_disconnected() {
         "the installation must wait for the state thread: {first:?}"
     );
     // The connection has closed, and the receiver notices within this time.
-    let (begun, mut told) = (Instant::now(), false);
+    let (begun, mut explained) = (Instant::now(), false);
     while begun.elapsed() < 5 * second {
         let again = tokio::time::timeout(2 * second, send(&lead, &other)).await;
         let why = again
             .expect("the second transfer ends in time")
             .unwrap_err();
         // Data still in flight can reset the connection before the reason is read.
-        told |= why.to_string().contains("another snapshot");
+        explained |= why.to_string().contains("another snapshot");
         tokio::time::sleep(second / 5).await;
     }
-    assert!(told, "no refusal gave the reason");
+    assert!(explained, "no refusal gave the reason");
     drop(busy);
     until("the first snapshot is installed", || {
         other.state() == lead.state()

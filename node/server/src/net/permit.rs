@@ -8,9 +8,9 @@ use tokio::sync::OwnedSemaphorePermit;
 /// arguments holds a clone, because they can stay in a queue or on a worker after the caller
 /// disconnects.
 #[derive(Debug, Clone, Default)]
-pub struct Share(#[allow(dead_code)] Option<Arc<OwnedSemaphorePermit>>);
+pub struct MemoryPermit(#[allow(dead_code)] Option<Arc<OwnedSemaphorePermit>>);
 
-impl From<OwnedSemaphorePermit> for Share {
+impl From<OwnedSemaphorePermit> for MemoryPermit {
     fn from(permit: OwnedSemaphorePermit) -> Self {
         Self(Some(Arc::new(permit)))
     }

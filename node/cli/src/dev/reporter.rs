@@ -16,11 +16,11 @@ use serde_json::{Value, json};
 use super::layout::Node;
 use crate::{bundle, print};
 
-pub(super) struct Say {
+pub(super) struct Reporter {
     json: bool,
 }
 
-impl Say {
+impl Reporter {
     pub(super) fn new(json: bool) -> Self {
         Self { json }
     }

@@ -19,7 +19,7 @@ use crate::common::{
     run,
 };
 
-const APP: &str = include_str!("app.js");
+const APP: &str = include_str!("jobs/app.js");
 const HOUR_MS: u64 = 3_600_000;
 
 fn single(dir: &Path, name: &str, app: &str, flags: &[&str]) -> Node {

@@ -4,29 +4,41 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::Revision;
 
-use super::{Hub, Number, Told};
+use super::{ChangedResult, Hub, Number};
 use crate::partition::read::shared::key::{Etag, Key, Outcome};
 
 impl Hub {
     /// The number of ids under which this outcome has yet to be sent to the watch.
     pub fn untold(&self, number: Number, key: &Key, etag: Etag) -> usize {
         let watch = self.watches.get(&number);
-        let asked = watch.and_then(|watch| watch.asks.get(self.ids.get(key)?));
-        let told = asked.into_iter().flat_map(|asked| asked.told.values());
-        told.filter(|told| **told != Some(etag)).count()
+        let subscription = watch.and_then(|watch| watch.subscriptions.get(self.ids.get(key)?));
+        let sent = subscription
+            .into_iter()
+            .flat_map(|subscription| subscription.sent.values());
+        sent.filter(|sent| **sent != Some(etag)).count()
     }
 
     /// The outcomes that differ from those last sent to the watch.
-    pub fn changes(&self, number: Number, outcomes: &BTreeMap<Key, Arc<Outcome>>) -> Vec<Told> {
+    pub fn changes(
+        &self,
+        number: Number,
+        outcomes: &BTreeMap<Key, Arc<Outcome>>,
+    ) -> Vec<ChangedResult> {
         let Some(watch) = self.watches.get(&number) else {
             return Vec::new();
         };
         let mut changes = Vec::new();
         for (key, outcome) in outcomes {
-            let asked = self.ids.get(key).and_then(|query| watch.asks.get(query));
-            for (id, told) in asked.into_iter().flat_map(|asked| &asked.told) {
-                if *told != Some(outcome.etag) {
-                    changes.push(Told {
+            let subscription = self
+                .ids
+                .get(key)
+                .and_then(|query| watch.subscriptions.get(query));
+            for (id, sent) in subscription
+                .into_iter()
+                .flat_map(|subscription| &subscription.sent)
+            {
+                if *sent != Some(outcome.etag) {
+                    changes.push(ChangedResult {
                         id: id.clone(),
                         outcome: outcome.clone(),
                     });
@@ -75,12 +87,12 @@ impl Hub {
         let Some(watch) = self.watches.get_mut(&number) else {
             return;
         };
-        let Some(asked) = watch.asks.get_mut(query) else {
+        let Some(subscription) = watch.subscriptions.get_mut(query) else {
             return;
         };
-        asked.as_of = asked.as_of.max(Some(at));
-        for told in asked.told.values_mut() {
-            *told = Some(etag);
+        subscription.as_of = subscription.as_of.max(Some(at));
+        for sent in subscription.sent.values_mut() {
+            *sent = Some(etag);
         }
         let distinct = self.queries.get(query);
         let later = distinct.is_some_and(|d| d.touched > at && d.retry_at == 0);

@@ -25,7 +25,7 @@ enum Group {
 }
 
 /// The amounts that groups hold of one resource.
-pub(crate) struct Shares {
+pub(crate) struct Quotas {
     limit: u64,
     held: Arc<Mutex<BTreeMap<Group, u64>>>,
 }
@@ -38,7 +38,7 @@ pub(crate) struct Claim {
     amount: u64,
 }
 
-impl Shares {
+impl Quotas {
     pub fn new(limit: u64) -> Self {
         let held = Arc::default();
         Self { limit, held }
@@ -112,10 +112,10 @@ mod tests {
     use super::*;
 
     /// Takes slots until one is refused, and returns their number.
-    fn fill(shares: &Shares, all: &mut Vec<Claim>, partition: &str, caller: &Caller) -> usize {
+    fn fill(quotas: &Quotas, all: &mut Vec<Claim>, partition: &str, caller: &Caller) -> usize {
         let before = all.len();
-        while (all.len() as u64) < shares.limit {
-            let mut claim = shares.claim(&Partition::new(partition).unwrap(), caller);
+        while (all.len() as u64) < quotas.limit {
+            let mut claim = quotas.claim(&Partition::new(partition).unwrap(), caller);
             if claim.grow(1, all.len() as u64).is_err() {
                 break;
             }
@@ -126,16 +126,16 @@ mod tests {
 
     #[test]
     fn every_group_leaves_room_for_the_next() {
-        let (shares, mut all) = (Shares::new(1_024), Vec::new());
+        let (quotas, mut all) = (Quotas::new(1_024), Vec::new());
         let user = Caller::User("{}".into());
-        assert_eq!(fill(&shares, &mut all, "a", &Caller::Anonymous), 896);
-        assert_eq!(fill(&shares, &mut all, "b", &Caller::Anonymous), 64);
-        assert_eq!(fill(&shares, &mut all, "c", &Caller::Anonymous), 0);
+        assert_eq!(fill(&quotas, &mut all, "a", &Caller::Anonymous), 896);
+        assert_eq!(fill(&quotas, &mut all, "b", &Caller::Anonymous), 64);
+        assert_eq!(fill(&quotas, &mut all, "c", &Caller::Anonymous), 0);
         all.truncate(896);
-        assert_eq!(fill(&shares, &mut all, "a", &user), 112);
-        assert_eq!(fill(&shares, &mut all, "b", &user), 8);
-        assert_eq!(fill(&shares, &mut all, "a", &Caller::Service), 8);
+        assert_eq!(fill(&quotas, &mut all, "a", &user), 112);
+        assert_eq!(fill(&quotas, &mut all, "b", &user), 8);
+        assert_eq!(fill(&quotas, &mut all, "a", &Caller::Service), 8);
         all.clear();
-        assert!(shares.held.lock().is_empty());
+        assert!(quotas.held.lock().is_empty());
     }
 }
