@@ -3,7 +3,6 @@
 //! memory and connection count bounded.
 // Memory, descriptors and sockets are measured through /proc.
 #![cfg(target_os = "linux")]
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod floods;
 mod gone;

@@ -1,5 +1,5 @@
 //! In-process nodes on loopback, and a small HTTP client.
-#![allow(dead_code, clippy::disallowed_methods)]
+#![allow(dead_code)]
 
 // The paths are explicit because `flower-load` includes this file.
 #[path = "support/group.rs"]

@@ -1,6 +1,5 @@
 //! `flower dev`: a local node or cluster whose application is redeployed when its files change.
 //! It uses the admin API like any other client; a rejected bundle leaves the previous one active.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 use std::{
     net::{Ipv4Addr, TcpListener},

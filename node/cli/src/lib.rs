@@ -1,6 +1,5 @@
 //! The `flower` command line: arguments, output and exit codes. It runs outside the
 //! simulator and may use the system's clock and files. It contains no database logic.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 pub mod admin_client;
 pub mod client;

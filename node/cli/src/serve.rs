@@ -1,7 +1,6 @@
 //! `flower serve`: turns settings into a running node, and stops it on a signal. It reads the
 //! environment, installs the panic hook and owns the runtime. [`flower_server::consensus::node`] opens
 //! the node itself.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 mod open_files;
 mod parts;

@@ -1,6 +1,5 @@
 //! Read-only access to host files: `/proc`, `/sys/fs/cgroup` and mounted Secrets. Tests replace the
 //! root with a recorded tree.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
 
 #[cfg(feature = "count-allocations")]
 pub mod allocations;

@@ -1,4 +1,8 @@
 //! The database server: runs the effects that the engine decides.
+//!
+//! Each module imports only those after it: `server`, `http`, `service`, `cluster`, `backup`,
+//! `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`, `env`,
+//! `host`, `config`, `log`.
 
 #[macro_use]
 #[doc(hidden)]

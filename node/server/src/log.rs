@@ -85,4 +85,22 @@ mod tests {
         let cli = Target::of("flower_cli::serve");
         assert_eq!(cli.as_str(), "flower_node::cli::serve");
     }
+
+    #[test]
+    fn no_statement_uses_the_default_target() {
+        let mut pending: Vec<std::path::PathBuf> = vec!["src".into(), "../cli/src".into()];
+        while let Some(path) = pending.pop() {
+            if let Ok(entries) = path.read_dir() {
+                pending.extend(entries.map(|entry| entry.unwrap().path()));
+                continue;
+            }
+            let text = std::fs::read_to_string(&path).unwrap();
+            for level in ["error", "warn", "info", "debug", "trace"] {
+                for arguments in text.split(&format!("tracing::{level}!(")).skip(1) {
+                    let has_target = arguments.trim_start().starts_with("target:");
+                    assert!(has_target, "{path:?}: use this crate's `{level}!`");
+                }
+            }
+        }
+    }
 }

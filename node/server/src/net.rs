@@ -3,4 +3,5 @@
 pub mod dial;
 pub mod forward;
 pub mod permit;
+pub(crate) mod problem;
 pub(crate) mod scoped;

@@ -1,4 +1,4 @@
-//! Compiles only if the public module paths of release ae76e98 still resolve.
+//! Compiles only if the public module paths of releases ae76e98 and 26cf4d7 still resolve.
 #![allow(unused_imports)]
 
 use flower_engine::{
@@ -19,3 +19,21 @@ use flower_node::{
     watch::{Wanted as _, WatchStats as _, Watches as _, hub as _},
     workers as _, write as _,
 };
+
+/// The paths of 26cf4d7 whose items have moved since.
+mod moved {
+    use flower_node::{
+        backup::{BackupSettings, Schedule},
+        group::{
+            deploy, explain,
+            export::Pages,
+            import,
+            service::{Found, ServeSettings, Service},
+        },
+        http::{Front, auth::Tokens},
+        net::{dial, forward, share::Share, tls::Tls},
+        partition::read::watch::hub::Told,
+        server::{lifecycle::Node, logging, run::Running},
+        users::{JwtSettings, KeySource, UserSettings},
+    };
+}

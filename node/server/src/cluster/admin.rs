@@ -19,7 +19,7 @@ use super::{
     rpc::{Request, conflict},
     status::Page,
 };
-use crate::{env::Mono, group::Group};
+use crate::{env::Mono, group::Group, net::problem::malformed};
 
 /// How long a request waits for a move before it reports that the move continues.
 const MOVE_WAIT: Duration = Duration::from_secs(10);
@@ -115,7 +115,7 @@ impl Placements<'_> {
     pub(crate) async fn delete(&self, call: Delete, deadline: Mono) -> Result<Placement> {
         let partition = named(&call.name)?;
         if call.confirm != call.name {
-            return Err(invalid(format!(
+            return Err(malformed(format!(
                 "deleting partition '{partition}' destroys its data; repeat its name in 'confirm'"
             )));
         }
@@ -204,7 +204,7 @@ impl Placements<'_> {
         let names: Vec<_> = all.iter().map(ToString::to_string).collect();
         match all.contains(&group) {
             true => Ok(()),
-            false => Err(invalid(format!(
+            false => Err(malformed(format!(
                 "group {group} does not exist; the cluster's groups are: {}",
                 names.join(", ")
             ))),
@@ -242,11 +242,11 @@ impl Placements<'_> {
 
 fn named(name: &str) -> Result<Partition> {
     if name == PartitionId::ROOT {
-        return Err(invalid(
-            "the default partition '_' cannot be created, deleted or moved".into(),
+        return Err(malformed(
+            "the default partition '_' cannot be created, deleted or moved",
         ));
     }
-    Partition::new(name).map_err(invalid)
+    Partition::new(name).map_err(malformed)
 }
 
 fn placement(partition: Partition, group: GroupId, changed: bool) -> Placement {
@@ -255,13 +255,4 @@ fn placement(partition: Partition, group: GroupId, changed: bool) -> Placement {
         group,
         changed,
     }
-}
-
-pub(super) fn invalid(detail: String) -> Box<Problem> {
-    Box::new(Problem::new(
-        400,
-        wire::code::MALFORMED,
-        "Malformed request",
-        detail,
-    ))
 }

@@ -13,13 +13,12 @@ use http::uri::Authority;
 
 use super::{
     Coordinator, Result,
-    admin::invalid,
     locate::SURVEY,
     restored::{ACCEPT_LOSS_HINT, Loss},
     rpc::{Request, conflict},
     status::GroupStatus,
 };
-use crate::{env::Mono, group::Group};
+use crate::{env::Mono, group::Group, net::problem::malformed};
 
 const MAX_NODES: usize = 16;
 
@@ -38,7 +37,7 @@ impl Registrar<'_> {
         deadline: Mono,
     ) -> Result<Done> {
         self.group.takes_part()?;
-        check_addresses(&call.groups).map_err(invalid)?;
+        check_addresses(&call.groups).map_err(malformed)?;
         let cluster = self.group.consensus.me().cluster();
         let cluster = cluster
             .filter(|_| self.group.id().0 == 0)

@@ -21,7 +21,11 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{Coordinator, Result, groups::unavailable, validation::Validate};
-use crate::{env::Mono, net::forward::NoAnswer, partition::write::route::Origin};
+use crate::{
+    env::Mono,
+    net::{forward::NoAnswer, problem::malformed},
+    partition::write::route::Origin,
+};
 
 pub(crate) const PATH: &str = "/v1/admin/internal/1";
 
@@ -208,7 +212,7 @@ impl Coordinator {
     pub(crate) async fn serve_peer(&self, body: &Bytes, origin: &Origin) -> Result<Value> {
         let (recipient, request): (Recipient, Request) = postcard::from_bytes(body).map_err(|why| {
             let detail = format!("cannot decode a request from another group ({why}); run the same release in all groups");
-            Problem::new(400, wire::code::MALFORMED, "Malformed request", detail)
+            malformed(detail)
         })?;
         self.group.takes_part()?;
         if recipient != (self.group.consensus.me().cluster(), self.group.id()) {

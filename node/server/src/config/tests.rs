@@ -1,5 +1,7 @@
 //! Table-driven tests of settings validation.
 
+use flower_api::limits::KIB;
+
 use super::*;
 
 fn given(pairs: &[(&'static str, &str)]) -> Given {

@@ -16,17 +16,13 @@ use flower_engine::{
 use super::Tenant;
 use crate::{
     env::Mono,
+    net::problem::malformed,
     partition::{
         read::shared::evaluation::{read_stamp, unreadable},
         write::prepare::no_application,
     },
     workers::{Call, Isolates, Purpose},
 };
-
-fn malformed(detail: String) -> Box<Problem> {
-    let title = "Malformed request";
-    Box::new(Problem::new(400, code::MALFORMED, title, detail))
-}
 
 impl Tenant<'_> {
     /// Explains where a cell's value comes from.

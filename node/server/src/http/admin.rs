@@ -1,8 +1,11 @@
-//! The admin API, health checks and metrics.
+//! The routes of the admin port, and the steps that their handlers share.
 //!
 //! Every request that changes something has two preconditions (its "fence"): the FlowerCluster that
 //! it acts for, which the sequencer stores, and the configuration that it was planned against,
 //! which consensus checks.
+
+mod membership;
+mod probes;
 
 use std::{sync::Arc, time::Duration};
 
@@ -15,26 +18,29 @@ use axum::{
     routing::{get, post},
 };
 use flower_api::{
-    admin::{AddLearner, Bootstrap, Deploy, Done, Fence, OfMember, Recover, path},
+    admin::{Deploy, Done, path},
     backup,
     partitions::path::{GROUPS, scoped},
     report::Report,
     wire::{Problem, code, header},
 };
-use flower_engine::sequencer::Mark;
-use http::{HeaderValue, StatusCode, header as standard};
+use http::{HeaderValue, header as standard};
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::{
-    Front, Stage, Verdict,
+    Front, Stage,
     body::{self, Bound},
     capacity, explain, exports, fork, jobs, partitions,
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{
-    cluster::rpc, env::Mono, group, partition::write::route::Origin, service::Components,
+    cluster::rpc, env::Mono, partition::write::route::Origin, service::Components,
     users::tokens::Api,
 };
+use membership::{
+    add_learner, bootstrap, formed, promote, recover, recovery, release_app, remove, transfer,
+};
+use probes::{livez, metrics, readyz};
 
 /// The size limit for bodies without a bundle.
 pub(super) const BODY: Bound = Bound {
@@ -116,64 +122,6 @@ async fn wrong_method(State(front): State<Front>, request: Request) -> Response 
     respond(problem, &front.request_id(&parts))
 }
 
-/// A one-line plain text response.
-fn text(status: StatusCode, line: impl Into<String>) -> Response {
-    let mut response = Response::new(Body::from(line.into() + "\n"));
-    *response.status_mut() = status;
-    let kind = HeaderValue::from_static("text/plain; charset=utf-8");
-    response.headers_mut().insert(standard::CONTENT_TYPE, kind);
-    response
-}
-
-async fn livez(State(front): State<Front>) -> Response {
-    match front.is_alive().await {
-        Ok(()) => text(StatusCode::OK, "alive"),
-        Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
-    }
-}
-
-async fn readyz(State(front): State<Front>) -> Response {
-    match front.verdict() {
-        Verdict::Ready => text(StatusCode::OK, "ready"),
-        Verdict::NotReady(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
-    }
-}
-
-async fn metrics(State(front): State<Front>) -> Response {
-    let Some(node) = front.running() else {
-        return text(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "the node is still starting",
-        );
-    };
-    let view = node.group.consensus.counted_view().await;
-    match node.status.report_at(&view, front.verdict().reason()) {
-        Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
-        Ok(report) => {
-            let mut observed = node.status.observed_at(&view);
-            let clocks = crate::metrics::Clocks {
-                skew_ms: node.group.consensus.clock_skew_ms(),
-                commit_lead_ms: group::clock::commit_lead_ms(&node.group, &*view),
-            };
-            drop(view);
-            if let Err(error) =
-                group::jobs::add_partition_jobs(&node.group, &mut observed.jobs).await
-            {
-                return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
-            }
-            observed.apply_lag_seconds = *front.0.lag_seconds.lock();
-            let mut response = text(StatusCode::OK, "");
-            let exposition = front.0.metrics.exposition_with(&report, &observed, clocks);
-            #[cfg(feature = "count-allocations")]
-            let exposition = exposition + &crate::host::allocations::metric();
-            *response.body_mut() = Body::from(exposition);
-            let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
-            response.headers_mut().insert(standard::CONTENT_TYPE, kind);
-            response
-        }
-    }
-}
-
 /// Runs an admin handler with the common steps: request id, authentication, body and logging.
 pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Problem>>> + Send>(
     front: Front,
@@ -243,110 +191,6 @@ async fn report(State(front): State<Front>, request: Request) -> Response {
             .report(front.verdict().reason())
             .await
             .map_err(|fatal| Box::new(internal(fatal.to_string())))
-    })
-    .await
-}
-
-/// Parses the body, checks the FlowerCluster precondition, then runs a consensus operation.
-async fn fenced<C: DeserializeOwned + Send, R>(
-    front: Front,
-    request: Request,
-    fence: impl Fn(&C) -> &Fence + Send,
-    run: impl FnOnce(Arc<Components>, C) -> R + Send,
-) -> Response
-where
-    R: Future<Output = Result<Done, Box<Problem>>> + Send,
-{
-    answer(front, request, BODY, |front, bytes, deadline| async move {
-        let call: C = body::json(&bytes)?;
-        let node = front.node()?;
-        node.group.act_for(fence(&call), deadline).await?;
-        run(node, call).await
-    })
-    .await
-}
-
-async fn add_learner(State(front): State<Front>, request: Request) -> Response {
-    fenced(
-        front,
-        request,
-        |c: &AddLearner| &c.fence,
-        |node, call| async move {
-            node.group
-                .consensus
-                .add_learner(&call)
-                .await
-                .map_err(Into::into)
-        },
-    )
-    .await
-}
-
-async fn promote(State(front): State<Front>, request: Request) -> Response {
-    fenced(
-        front,
-        request,
-        |c: &OfMember| &c.fence,
-        |node, call| async move {
-            node.group
-                .consensus
-                .promote(&call)
-                .await
-                .map_err(Into::into)
-        },
-    )
-    .await
-}
-
-async fn remove(State(front): State<Front>, request: Request) -> Response {
-    fenced(
-        front,
-        request,
-        |c: &OfMember| &c.fence,
-        |node, call| async move { node.group.consensus.remove(&call).await.map_err(Into::into) },
-    )
-    .await
-}
-
-async fn transfer(State(front): State<Front>, request: Request) -> Response {
-    fenced(
-        front,
-        request,
-        |c: &OfMember| &c.fence,
-        |node, call| async move {
-            node.group
-                .consensus
-                .transfer(&call)
-                .await
-                .map_err(Into::into)
-        },
-    )
-    .await
-}
-
-async fn formed(State(front): State<Front>, request: Request) -> Response {
-    marked(front, request, Mark::Formed).await
-}
-
-async fn release_app(State(front): State<Front>, request: Request) -> Response {
-    marked(front, request, Mark::AppReleased).await
-}
-
-/// Handles a request that sets a mark. Its body holds only the preconditions.
-async fn marked(front: Front, request: Request, mark: Mark) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
-        let fence: Fence = body::json(&bytes)?;
-        let node = front.node()?;
-        node.group.act_for(&fence, deadline).await?;
-        node.group.mark(mark, deadline).await
-    })
-    .await
-}
-
-async fn bootstrap(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, deadline| async move {
-        let call: Bootstrap = body::json(&bytes)?;
-        front.node()?.group.bootstrap(&call, deadline).await
     })
     .await
 }
@@ -422,25 +266,6 @@ async fn checkpoint(State(front): State<Front>, request: Request) -> Response {
         let node = front.node()?;
         let made = node.group.consensus.checkpoint().await;
         made.map_err(|fatal| Box::new(internal(fatal.to_string())))?;
-        Ok(node.group.done())
-    })
-    .await
-}
-
-async fn recovery(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, _, _| async move {
-        let node = front.node()?;
-        Ok(node.group.consensus.survey(node.group.identity()).await)
-    })
-    .await
-}
-
-async fn recover(State(front): State<Front>, request: Request) -> Response {
-    answer(front, request, BODY, |front, bytes, _| async move {
-        let call: Recover = body::json(&bytes)?;
-        let node = front.node()?;
-        let identity = node.group.identity();
-        node.group.consensus.recover(&call, identity).await?;
         Ok(node.group.done())
     })
     .await

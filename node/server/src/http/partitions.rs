@@ -111,12 +111,8 @@ async fn list(State(front): State<Front>, request: Request) -> Response {
 async fn create(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
-        front
-            .node()?
-            .cluster
-            .placements()
-            .create(call, deadline)
-            .await
+        let node = front.node()?;
+        node.cluster.placements().create(call, deadline).await
     })
     .await
 }
@@ -124,12 +120,8 @@ async fn create(State(front): State<Front>, request: Request) -> Response {
 async fn delete(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
-        front
-            .node()?
-            .cluster
-            .placements()
-            .delete(call, deadline)
-            .await
+        let node = front.node()?;
+        node.cluster.placements().delete(call, deadline).await
     })
     .await
 }
@@ -137,12 +129,8 @@ async fn delete(State(front): State<Front>, request: Request) -> Response {
 async fn relocate(State(front): State<Front>, request: Request) -> Response {
     answer(front, request, BODY, |front, bytes, deadline| async move {
         let call = body::json(&bytes)?;
-        front
-            .node()?
-            .cluster
-            .placements()
-            .relocate(call, deadline)
-            .await
+        let node = front.node()?;
+        node.cluster.placements().relocate(call, deadline).await
     })
     .await
 }

@@ -7,6 +7,8 @@ use flower_api::wire::{Problem, code, header};
 use http::header::{AsHeaderName, IntoHeaderName};
 use http::{HeaderValue, StatusCode, header as standard};
 
+pub(super) use crate::net::problem::malformed;
+
 /// The response for a problem.
 pub(super) fn respond(mut problem: Problem, request_id: &str) -> Response {
     request_id.clone_into(&mut problem.request_id);
@@ -75,16 +77,6 @@ pub(super) fn only(
             "header {name} appears more than once; send only one"
         ))),
     }
-}
-
-/// 400: an invalid request.
-pub(super) fn malformed(detail: impl Into<String>) -> Box<Problem> {
-    Box::new(Problem::new(
-        400,
-        code::MALFORMED,
-        "Malformed request",
-        detail,
-    ))
 }
 
 /// 404: an unknown path. Paths that start with `other` belong to the other port, and get the hint

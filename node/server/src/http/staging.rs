@@ -6,16 +6,14 @@ use axum::{
     response::Response,
     routing::{get, post},
 };
-use flower_api::{
-    staging::path,
-    wire::{Problem, code},
-};
+use flower_api::{staging::path, wire::Problem};
 use http::Uri;
 
 use super::{
     Front,
     admin::{BODY, answer, bundle_bound, led},
     body,
+    problem::malformed,
 };
 use crate::cluster::Reach;
 
@@ -57,14 +55,8 @@ pub(super) fn reach(uri: &Uri) -> Result<Reach, Box<Problem>> {
     match parameters.find(|parameter| parameter.split('=').next() == Some("partial")) {
         None | Some("partial=false") => Ok(Reach::All),
         Some("partial=true") => Ok(Reach::Partial),
-        Some(_) => {
-            let detail = "the query parameter 'partial' must be true or false";
-            Err(Box::new(Problem::new(
-                400,
-                code::MALFORMED,
-                "Malformed request",
-                detail,
-            )))
-        }
+        Some(_) => Err(malformed(
+            "the query parameter 'partial' must be true or false",
+        )),
     }
 }

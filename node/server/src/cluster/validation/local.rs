@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use flower_api::wire::{self, Problem, ReadClass};
+use flower_api::wire::ReadClass;
 use flower_engine::{
     Deployment,
     partition::{
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::{POLL, Report, Validate};
-use crate::{cluster::Result, env::Mono, group::Group};
+use crate::{cluster::Result, env::Mono, group::Group, net::problem::malformed};
 
 type Progress = watch::Sender<Result<Report>>;
 
@@ -61,7 +61,7 @@ impl Validator {
             let detail = format!(
                 "cannot read the bundle's declarations ({why}); run the same release in all groups"
             );
-            Problem::new(400, wire::code::MALFORMED, "Malformed request", detail)
+            malformed(detail)
         })?;
         let target = Arc::new(Deployment::fresh(&call.source, manifest));
         let progress = Arc::new(Progress::new(Ok(Report {

@@ -3,13 +3,12 @@
 //! A link is dialled on first use, shared by all its callers, and closed when it is idle or
 //! unresponsive. Responses arrive in request order. Cancelling a call does not affect the link.
 
+mod runner;
+
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     io,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::Arc,
     time::Duration,
 };
 
@@ -18,28 +17,24 @@ use flower_api::{MemberId, limits::MIB, report::Recovery};
 use flower_store::LogPosition;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use tokio::{
-    io::{BufReader, ReadHalf, WriteHalf},
-    sync::{mpsc, oneshot},
-};
-use tokio_util::sync::CancellationToken;
-
-use crate::{
-    consensus::{
-        contact::Contacts,
-        members::identity::Me,
-        recovery::inquiry,
-        types::{WireVote, decode, encode},
-    },
-    env::{ByteStream, Env, Fatal, Mono},
-};
+use tokio::sync::{mpsc, oneshot};
 
 use super::{
     handshake::{
         self, HandshakeError, Hello, PROTOCOL, PeerSecrets, Refusal, level_of, protocol_of,
     },
-    wire::{Purpose, Request, Response, SMALL_FRAME, read_frame, write_frame},
+    wire::{Purpose, Request, Response},
 };
+use crate::{
+    consensus::{
+        contact::Contacts,
+        members::identity::Me,
+        recovery::inquiry,
+        types::{WireVote, encode},
+    },
+    env::{ByteStream, Env, Fatal, Mono},
+};
+use runner::Runner;
 
 /// Timeout for connecting and the handshake.
 pub(crate) const CONNECT_LIMIT: Duration = Duration::from_secs(2);
@@ -444,187 +439,5 @@ pub(crate) fn lost(member: MemberId, address: &str, why: impl ToString) -> CallE
         member,
         address: address.to_owned(),
         why: why.to_string(),
-    }
-}
-
-/// The task of one link.
-struct Runner {
-    links: Arc<Links>,
-    member: MemberId,
-    address: String,
-    purpose: Purpose,
-    open: Option<Open>,
-    /// The last attempt to connect, if it failed.
-    failed: Option<(Mono, CallError)>,
-}
-
-/// A connection and its in-flight requests.
-struct Open {
-    /// The protocol when it was dialled. The link reconnects after the feature level is raised.
-    protocol: u16,
-    write: WriteHalf<Stream>,
-    waiting: Arc<Waiting>,
-}
-
-/// A request's deadline and response channel.
-type Waiter = (Mono, oneshot::Sender<Result<Response, CallError>>);
-
-#[derive(Default)]
-struct Waiting {
-    replies: Mutex<HashMap<u64, Waiter>>,
-    ended: CancellationToken,
-    next: AtomicU64,
-}
-
-impl Waiting {
-    fn is_stuck(&self, now: Mono) -> bool {
-        self.replies.lock().values().any(|(until, _)| now > *until)
-    }
-}
-
-impl Runner {
-    async fn run(mut self, mut calls: mpsc::Receiver<Call>) {
-        let env = self.links.env.clone();
-        loop {
-            let next = tokio::select! {
-                next = env.within(IDLE_LIMIT, calls.recv()) => next,
-                () = env.tasks.stopping() => return,
-            };
-            // Idle, or replaced by a link to another address.
-            let Some(Some(call)) = next else { return };
-            if call.reply.is_closed() || env.clock.mono() >= call.deadline {
-                continue;
-            }
-            self.drop_dead();
-            if let Err(error) = self.connect().await {
-                let _ = call.reply.send(Err(error));
-                continue;
-            }
-            self.send(call).await;
-        }
-    }
-
-    async fn connect(&mut self) -> Result<(), CallError> {
-        if self.open.is_some() {
-            return Ok(());
-        }
-        let clock = self.links.env.clock.clone();
-        if let Some((at, error)) = &self.failed
-            && clock.mono() - *at < DIAL_PAUSE
-        {
-            return Err(error.clone());
-        }
-        let protocol = self.links.protocol();
-        let dialled = self
-            .links
-            .connect(self.member, &self.address, self.purpose)
-            .await;
-        match dialled {
-            Ok(stream) => {
-                self.failed = None;
-                self.open = Some(self.start(stream, protocol));
-                Ok(())
-            }
-            Err(error) => {
-                debug!(%error, purpose = ?self.purpose, "no link");
-                self.failed = Some((clock.mono(), error.clone()));
-                Err(error)
-            }
-        }
-    }
-
-    fn drop_dead(&mut self) {
-        let now = self.links.env.clock.mono();
-        let dead = self.open.as_ref().is_some_and(|open| {
-            open.waiting.ended.is_cancelled()
-                || open.waiting.is_stuck(now)
-                || open.protocol != self.links.protocol()
-        });
-        if dead {
-            self.open = None;
-        }
-    }
-
-    fn start(&self, stream: Stream, protocol: u16) -> Open {
-        let (read, write) = tokio::io::split(stream);
-        let waiting = Arc::new(Waiting::default());
-        let peer = (self.links.clone(), self.member);
-        let answers = read_responses(read, waiting.clone(), peer);
-        self.links.env.tasks.spawn_brief("link answers", answers);
-        Open {
-            protocol,
-            write,
-            waiting,
-        }
-    }
-
-    async fn send(&mut self, call: Call) {
-        let Some(open) = &mut self.open else { return };
-        let env = &self.links.env;
-        let number = open.waiting.next.fetch_add(1, Ordering::Relaxed);
-        let until = env.clock.mono() + STUCK_LIMIT + transit(call.body.len() as u64);
-        open.waiting
-            .replies
-            .lock()
-            .insert(number, (until, call.reply));
-        let sent = env
-            .until(until, write_frame(&mut open.write, number, &call.body))
-            .await;
-        if !matches!(sent, Some(Ok(()))) {
-            open.waiting.replies.lock().clear();
-            self.open = None;
-        }
-    }
-}
-
-impl Drop for Open {
-    fn drop(&mut self) {
-        self.waiting.ended.cancel();
-        self.waiting.replies.lock().clear();
-    }
-}
-
-async fn read_responses(
-    read: ReadHalf<Stream>,
-    waiting: Arc<Waiting>,
-    (links, member): (Arc<Links>, MemberId),
-) {
-    let mut read = BufReader::new(read);
-    let end = tokio::select! {
-        () = waiting.ended.cancelled() => return,
-        end = take_responses(&mut read, &waiting, &links.contacts, member) => end,
-    };
-    if end.kind() == io::ErrorKind::InvalidData && links.should_log(member) {
-        warn!(%member, error = %end, "invalid response from a peer; closing the connection");
-    }
-    waiting.ended.cancel();
-    waiting.replies.lock().clear();
-}
-
-async fn take_responses(
-    read: &mut BufReader<ReadHalf<Stream>>,
-    waiting: &Waiting,
-    contacts: &Contacts,
-    member: MemberId,
-) -> io::Error {
-    loop {
-        let answer = match read_frame(read, SMALL_FRAME).await {
-            Ok(Some((number, body))) => decode::<Response>(&body).map(|answer| (number, answer)),
-            Ok(None) => Err(io::ErrorKind::UnexpectedEof.into()),
-            Err(error) => Err(error),
-        };
-        match answer {
-            Ok((number, answer)) => {
-                // Record the mark even if the caller has gone: a heartbeat times out long before a
-                // distant member responds.
-                if let Response::Append { mark, .. } = &answer {
-                    contacts.answered(member, *mark);
-                }
-                if let Some((_, reply)) = waiting.replies.lock().remove(&number) {
-                    let _ = reply.send(Ok(answer));
-                }
-            }
-            Err(error) => return error,
-        }
     }
 }

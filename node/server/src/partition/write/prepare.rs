@@ -6,34 +6,35 @@
 use std::{ops::Bound, sync::Arc};
 
 use flower_api::{
-    Revision,
-    access::Caller,
-    admin,
-    report::StoredOwner,
+    Revision, admin,
     wire::{Problem, code},
 };
 use flower_engine::{
-    CallError, Deadline, Evaluated, PatchBuilder, ReadSet, ReadSetBuilder, Space, View, ViewError,
-    deploy,
+    Deadline, PatchBuilder, ReadSet, Space, View, ViewError, deploy,
     key::meta,
-    receipt::{self, Ended, Judged, Receipt},
-    sequencer::{Command, Drawn, Mark, Mutation, Prepared, Reply},
+    receipt,
+    sequencer::{Command, Drawn, Prepared, Reply},
 };
+use flower_store::sabotage::{Break, is_broken};
 
-use flower_store::sabotage::{Break, FeatureBug, is_broken, is_injected};
-
-use crate::workers::{Call, Isolates, Purpose};
-
+use crate::workers::Isolates;
 use build::Pages;
+use marks::mark;
+use mutation::mutate;
 
 mod build;
 pub(crate) mod cancel;
 mod features;
 mod import;
 mod jobs;
+mod marks;
+mod mutation;
 mod partitions;
 
 pub use import::{LAST_REVISION, not_empty};
+
+pub(crate) use marks::not_to_deploy;
+pub use marks::{owner, owner_after};
 
 /// A command's outcome, and its read set if known.
 pub type Outcome = (Prepared, Option<Arc<ReadSet>>);
@@ -155,116 +156,6 @@ fn application(
         .ok_or_else(no_application))
 }
 
-fn mutate(
-    isolates: &mut Isolates,
-    view: Arc<dyn View>,
-    call: &Mutation,
-    drawn: Drawn,
-    retention_ms: u64,
-    deadline: &Deadline,
-) -> Result<Outcome, ViewError> {
-    let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
-    match receipt::judge(&*view, scope, key, print, drawn.wall_ms, retention_ms)? {
-        Judged::New => {}
-        Judged::Refuse(problem) => return Ok((Prepared::Refuse(problem), None)),
-        Judged::Replay(receipt) => {
-            let replay = Reply::Mutated {
-                receipt,
-                unkept: None,
-                replayed: true,
-                deployment: None,
-            };
-            return Ok((Prepared::Answer(replay), None));
-        }
-    }
-    let hash = match application(isolates, &*view)? {
-        Ok(hash) => hash,
-        Err(problem) => return Ok((refuse(problem), None)),
-    };
-    let (evaluated, failed_reads) = match call.name == cancel::NAME {
-        true => (Err(cancel::outcome()), None),
-        false => run_handler(isolates, view, call, &hash, drawn, deadline),
-    };
-    let (mut patch, ended, unkept, reads) = match evaluated {
-        Ok(done) => {
-            let ended = receipt::keep(&done.result);
-            let unkept = (ended == Ended::ResultNotKept).then(|| done.result.into());
-            let patch = with_readers(done.patch.unwrap_or_default());
-            (patch, ended, unkept, Some(certified(done.reads, call)))
-        }
-        Err(CallError::Storage(error)) => return Err(error),
-        Err(CallError::Fault(problem)) if !call.minted => {
-            let fault = Ended::Fault(problem.into());
-            (PatchBuilder::new(), fault, None, failed_reads)
-        }
-        Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
-            return Ok((Prepared::Refuse(problem.into()), failed_reads.map(Arc::new)));
-        }
-    };
-    let receipt = Receipt {
-        revision: drawn.revision,
-        mutation: call.name.clone(),
-        fingerprint: print,
-        ended,
-        created_ms: drawn.now_ms,
-        until_ms: receipt::until_ms(key, drawn.now_ms, retention_ms),
-    };
-    if !is_broken(Break::ReceiptOutsidePatch) {
-        receipt::record(&mut patch, scope, key, &receipt);
-    }
-    let reply = Reply::Mutated {
-        receipt,
-        unkept,
-        replayed: false,
-        deployment: Some(hash),
-    };
-    Ok((commit(patch, reply), reads.map(Arc::new)))
-}
-
-/// The outcome of a mutation's handler, and its read set if it failed.
-fn run_handler(
-    isolates: &mut Isolates,
-    view: Arc<dyn View>,
-    call: &Mutation,
-    hash: &str,
-    mut drawn: Drawn,
-    deadline: &Deadline,
-) -> (Result<Evaluated, CallError>, Option<ReadSet>) {
-    if is_injected(FeatureBug::TimestampFollowsClock) {
-        drawn.now_ms = drawn.wall_ms;
-    }
-    let evaluation = Call {
-        hash,
-        purpose: Purpose::Mutation,
-        name: &call.name,
-        args: &call.args,
-        view,
-        stamp: drawn.into(),
-    };
-    let evaluated = isolates.evaluate_as(call.caller.clone(), evaluation, deadline);
-    (evaluated, isolates.take_failed_reads())
-}
-
-/// Returns `reads` unchanged, unless an injected bug drops some of them.
-fn certified(reads: ReadSet, call: &Mutation) -> ReadSet {
-    let drops_ranges = is_broken(Break::CertificateForgetsRange)
-        || is_injected(FeatureBug::UniqueNotValidated) && matches!(call.caller, Caller::User(_));
-    let drops_totals = is_injected(FeatureBug::TotalsNotValidated);
-    if !drops_ranges && !drops_totals {
-        return reads;
-    }
-    let mut kept = ReadSetBuilder::default();
-    for (space, key) in reads.records() {
-        if !(drops_totals && space == Space::Index) {
-            kept.record(space, key);
-        }
-    }
-    for window in reads.windows().filter(|_| !drops_ranges) {
-        kept.window(window.clone());
-    }
-    kept.finish()
-}
-
 /// Returns `patch` unchanged, except under [`Break::ReaderRecordNotWritten`].
 fn with_readers(mut patch: PatchBuilder) -> PatchBuilder {
     if is_broken(Break::ReaderRecordNotWritten) {
@@ -275,145 +166,6 @@ fn with_readers(mut patch: PatchBuilder) -> PatchBuilder {
         }
     }
     patch
-}
-
-/// The reason to reject this deployment request, if any.
-pub(crate) fn not_to_deploy(
-    view: &dyn View,
-    managed_by: Option<&str>,
-    seen: Option<Revision>,
-) -> Result<Option<Problem>, ViewError> {
-    if let Some(problem) = import::under_way(view)? {
-        return Ok(Some(problem));
-    }
-    if let Some(problem) = owned_by_another(view, managed_by)? {
-        return Ok(Some(problem));
-    }
-    let newest = deploy::newest(view)?.filter(|_| !is_broken(Break::StaleAdminCall));
-    Ok(match (newest, seen) {
-        (Some(newest), Some(seen)) if newest > seen => Some(Problem::new(
-            409,
-            admin::code::STALE_DEPLOYMENT,
-            "Stale deployment request",
-            format!(
-                "the request expects the deployment at revision {seen}, but the latest is at \
-                 revision {newest}; read the current deployment and retry"
-            ),
-        )),
-        _ => None,
-    })
-}
-
-/// While a ConfigMap owns the application, only its owner may deploy. An owner can take over from a
-/// manual deployment or another ConfigMap, because a cluster has only one `app`.
-fn owned_by_another(
-    view: &dyn View,
-    managed_by: Option<&str>,
-) -> Result<Option<Problem>, ViewError> {
-    Ok(match (deploy::manager(view)?, managed_by) {
-        (Some(owner), None) => Some(Problem::new(
-            409,
-            admin::code::APP_MANAGED,
-            "Application managed by the operator",
-            format!(
-                "the application is deployed from ConfigMap {owner}: change it there, or remove \
-                 'app' from the FlowerCluster to deploy manually"
-            ),
-        )),
-        _ => None,
-    })
-}
-
-fn mark(view: &dyn View, wanted: &Mark) -> Result<Prepared, ViewError> {
-    let mut patch = PatchBuilder::new();
-    match wanted {
-        Mark::Formed => {
-            if view.get(Space::Meta, meta::FORMED)?.is_none() {
-                patch.put(Space::Meta, meta::FORMED, &b"1"[..]);
-            }
-        }
-        Mark::Owner {
-            uid,
-            generation,
-            adopt,
-        } => {
-            let new = StoredOwner {
-                uid: uid.clone(),
-                generation: *generation,
-            };
-            match owner_after(owner(view)?, new, *adopt) {
-                Err(problem) => return Ok(refuse(*problem)),
-                Ok(None) => {}
-                Ok(Some(owner)) => patch.put(Space::Meta, meta::OWNER, owner_json(&owner)),
-            }
-        }
-        Mark::FeatureLevel(level) => patch = features::enable(view, *level)?,
-        Mark::AppReleased => patch = deploy::release(view)?,
-    }
-    Ok(if patch.is_empty() {
-        Prepared::Answer(Reply::Marked)
-    } else {
-        commit(patch, Reply::Marked)
-    })
-}
-
-/// The stored FlowerCluster object that last acted on the group.
-///
-/// # Errors
-/// When the state cannot be read.
-pub fn owner(view: &dyn View) -> Result<Option<StoredOwner>, ViewError> {
-    view.get(Space::Meta, meta::OWNER)?
-        .map(|bytes| {
-            serde_json::from_slice(&bytes)
-                .map_err(|e| ViewError(format!("the stored owner record is corrupt: {e}")))
-        })
-        .transpose()
-}
-
-fn owner_json(owner: &StoredOwner) -> Vec<u8> {
-    serde_json::json!({ "uid": owner.uid, "generation": owner.generation })
-        .to_string()
-        .into_bytes()
-}
-
-/// The owner to store when `new` acts; `None` if it is already stored. The same object must be at
-/// the stored generation or later. A different object must explicitly adopt the group: one that was
-/// deleted and reapplied has a new uid and restarts at generation 1.
-///
-/// # Errors
-/// `stale-spec`.
-pub fn owner_after(
-    stored: Option<StoredOwner>,
-    new: StoredOwner,
-    adopt: bool,
-) -> Result<Option<StoredOwner>, Box<Problem>> {
-    let stale = |detail: String| {
-        Box::new(Problem::new(
-            409,
-            admin::code::STALE_SPEC,
-            "Stale FlowerCluster",
-            detail,
-        ))
-    };
-    match stored {
-        None => Ok(Some(new)),
-        Some(stored) if stored.uid == new.uid => match new.generation.cmp(&stored.generation) {
-            std::cmp::Ordering::Less => Err(stale(format!(
-                "the request is from generation {} of FlowerCluster {}, but the group has \
-                 already seen generation {}; check whether Kubernetes was restored from a backup \
-                 or an old operator is still running",
-                new.generation, new.uid, stored.generation
-            ))),
-            std::cmp::Ordering::Equal => Ok(None),
-            std::cmp::Ordering::Greater => Ok(Some(new)),
-        },
-        Some(_) if adopt => Ok(Some(new)),
-        Some(stored) => Err(stale(format!(
-            "the request is from FlowerCluster {}, but the group belongs to {}; a new \
-             FlowerCluster must adopt existing volumes first",
-            new.uid, stored.uid
-        ))),
-    }
 }
 
 fn not_formed() -> Problem {
@@ -470,6 +222,8 @@ pub fn number(view: &dyn View, key: &[u8]) -> Result<u64, ViewError> {
 
 #[cfg(test)]
 mod tests {
+    use flower_engine::sequencer::Mark;
+
     use super::*;
     use flower_engine::view::MemoryView;
 

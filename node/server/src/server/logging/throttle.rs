@@ -1,8 +1,5 @@
 //! Limits openraft's warnings, which repeat for every heartbeat to a member that is down.
 
-// Log output is outside the simulation.
-#![allow(clippy::disallowed_methods, clippy::disallowed_types)]
-
 use std::{
     collections::HashMap,
     time::{Duration, Instant},

@@ -16,7 +16,7 @@ use flower_engine::{
     sequencer::{Drawn, Import, Prepared, Reply},
 };
 
-use super::{bad_bundle, commit, no_application, not_formed, owned_by_another, refuse};
+use super::{bad_bundle, commit, marks::owned_by_another, no_application, not_formed, refuse};
 use crate::workers::Isolates;
 
 pub use flower_engine::import::LAST_REVISION;

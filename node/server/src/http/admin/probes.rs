@@ -1,0 +1,67 @@
+//! Health checks and metrics, which need no token.
+
+use axum::{body::Body, extract::State, response::Response};
+use http::{HeaderValue, StatusCode, header as standard};
+
+use crate::{
+    group,
+    http::{Front, Verdict},
+};
+
+/// A one-line plain text response.
+fn text(status: StatusCode, line: impl Into<String>) -> Response {
+    let mut response = Response::new(Body::from(line.into() + "\n"));
+    *response.status_mut() = status;
+    let kind = HeaderValue::from_static("text/plain; charset=utf-8");
+    response.headers_mut().insert(standard::CONTENT_TYPE, kind);
+    response
+}
+
+pub(super) async fn livez(State(front): State<Front>) -> Response {
+    match front.is_alive().await {
+        Ok(()) => text(StatusCode::OK, "alive"),
+        Err(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
+    }
+}
+
+pub(super) async fn readyz(State(front): State<Front>) -> Response {
+    match front.verdict() {
+        Verdict::Ready => text(StatusCode::OK, "ready"),
+        Verdict::NotReady(why) => text(StatusCode::SERVICE_UNAVAILABLE, why),
+    }
+}
+
+pub(super) async fn metrics(State(front): State<Front>) -> Response {
+    let Some(node) = front.running() else {
+        return text(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the node is still starting",
+        );
+    };
+    let view = node.group.consensus.counted_view().await;
+    match node.status.report_at(&view, front.verdict().reason()) {
+        Err(fatal) => text(StatusCode::INTERNAL_SERVER_ERROR, fatal.to_string()),
+        Ok(report) => {
+            let mut observed = node.status.observed_at(&view);
+            let clocks = crate::metrics::Clocks {
+                skew_ms: node.group.consensus.clock_skew_ms(),
+                commit_lead_ms: group::clock::commit_lead_ms(&node.group, &*view),
+            };
+            drop(view);
+            if let Err(error) =
+                group::jobs::add_partition_jobs(&node.group, &mut observed.jobs).await
+            {
+                return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
+            }
+            observed.apply_lag_seconds = *front.0.lag_seconds.lock();
+            let mut response = text(StatusCode::OK, "");
+            let exposition = front.0.metrics.exposition_with(&report, &observed, clocks);
+            #[cfg(feature = "count-allocations")]
+            let exposition = exposition + &crate::host::allocations::metric();
+            *response.body_mut() = Body::from(exposition);
+            let kind = HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8");
+            response.headers_mut().insert(standard::CONTENT_TYPE, kind);
+            response
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! Evaluation of a mutation: its receipt, its handler and its read set.
+
+use std::sync::Arc;
+
+use flower_api::access::Caller;
+use flower_engine::{
+    CallError, Deadline, Evaluated, PatchBuilder, ReadSet, ReadSetBuilder, Space, View, ViewError,
+    receipt::{self, Ended, Judged, Receipt},
+    sequencer::{Drawn, Mutation, Prepared, Reply},
+};
+use flower_store::sabotage::{Break, FeatureBug, is_broken, is_injected};
+
+use super::{Outcome, application, cancel, commit, refuse, with_readers};
+use crate::workers::{Call, Isolates, Purpose};
+
+pub(super) fn mutate(
+    isolates: &mut Isolates,
+    view: Arc<dyn View>,
+    call: &Mutation,
+    drawn: Drawn,
+    retention_ms: u64,
+    deadline: &Deadline,
+) -> Result<Outcome, ViewError> {
+    let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
+    match receipt::judge(&*view, scope, key, print, drawn.wall_ms, retention_ms)? {
+        Judged::New => {}
+        Judged::Refuse(problem) => return Ok((Prepared::Refuse(problem), None)),
+        Judged::Replay(receipt) => {
+            let replay = Reply::Mutated {
+                receipt,
+                unkept: None,
+                replayed: true,
+                deployment: None,
+            };
+            return Ok((Prepared::Answer(replay), None));
+        }
+    }
+    let hash = match application(isolates, &*view)? {
+        Ok(hash) => hash,
+        Err(problem) => return Ok((refuse(problem), None)),
+    };
+    let (evaluated, failed_reads) = match call.name == cancel::NAME {
+        true => (Err(cancel::outcome()), None),
+        false => run_handler(isolates, view, call, &hash, drawn, deadline),
+    };
+    let (mut patch, ended, unkept, reads) = match evaluated {
+        Ok(done) => {
+            let ended = receipt::keep(&done.result);
+            let unkept = (ended == Ended::ResultNotKept).then(|| done.result.into());
+            let patch = with_readers(done.patch.unwrap_or_default());
+            (patch, ended, unkept, Some(certified(done.reads, call)))
+        }
+        Err(CallError::Storage(error)) => return Err(error),
+        Err(CallError::Fault(problem)) if !call.minted => {
+            let fault = Ended::Fault(problem.into());
+            (PatchBuilder::new(), fault, None, failed_reads)
+        }
+        Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
+            return Ok((Prepared::Refuse(problem.into()), failed_reads.map(Arc::new)));
+        }
+    };
+    let receipt = Receipt {
+        revision: drawn.revision,
+        mutation: call.name.clone(),
+        fingerprint: print,
+        ended,
+        created_ms: drawn.now_ms,
+        until_ms: receipt::until_ms(key, drawn.now_ms, retention_ms),
+    };
+    if !is_broken(Break::ReceiptOutsidePatch) {
+        receipt::record(&mut patch, scope, key, &receipt);
+    }
+    let reply = Reply::Mutated {
+        receipt,
+        unkept,
+        replayed: false,
+        deployment: Some(hash),
+    };
+    Ok((commit(patch, reply), reads.map(Arc::new)))
+}
+
+/// The outcome of a mutation's handler, and its read set if it failed.
+fn run_handler(
+    isolates: &mut Isolates,
+    view: Arc<dyn View>,
+    call: &Mutation,
+    hash: &str,
+    mut drawn: Drawn,
+    deadline: &Deadline,
+) -> (Result<Evaluated, CallError>, Option<ReadSet>) {
+    if is_injected(FeatureBug::TimestampFollowsClock) {
+        drawn.now_ms = drawn.wall_ms;
+    }
+    let evaluation = Call {
+        hash,
+        purpose: Purpose::Mutation,
+        name: &call.name,
+        args: &call.args,
+        view,
+        stamp: drawn.into(),
+    };
+    let evaluated = isolates.evaluate_as(call.caller.clone(), evaluation, deadline);
+    (evaluated, isolates.take_failed_reads())
+}
+
+/// Returns `reads` unchanged, unless an injected bug drops some of them.
+fn certified(reads: ReadSet, call: &Mutation) -> ReadSet {
+    let drops_ranges = is_broken(Break::CertificateForgetsRange)
+        || is_injected(FeatureBug::UniqueNotValidated) && matches!(call.caller, Caller::User(_));
+    let drops_totals = is_injected(FeatureBug::TotalsNotValidated);
+    if !drops_ranges && !drops_totals {
+        return reads;
+    }
+    let mut kept = ReadSetBuilder::default();
+    for (space, key) in reads.records() {
+        if !(drops_totals && space == Space::Index) {
+            kept.record(space, key);
+        }
+    }
+    for window in reads.windows().filter(|_| !drops_ranges) {
+        kept.window(window.clone());
+    }
+    kept.finish()
+}
