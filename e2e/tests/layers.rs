@@ -17,6 +17,11 @@ const CRATES: &[(&str, &str)] = &[
          log_scope",
     ),
     (
+        "node/server/src",
+        "server http service cluster backup capacity group users partition consensus workers \
+         metrics net env host config log",
+    ),
+    (
         "operator/src",
         "runtime controller admin context health events pki conditions error failpoint metrics \
          backoff labels names crd amount",
@@ -63,6 +68,7 @@ fn every_form_of_upward_import_is_found() {
     }
     for source in [
         "use super::top;",
+        "fn f() { crate::exported!() }",
         "pub(crate) fn top() {}",
         "/// See [`crate::top`].\nfn f() {}",
         "mod inner { use super::super::top; }",
@@ -149,7 +155,10 @@ fn root_names(code: TokenStream, depth: usize, names: &mut BTreeSet<String>) {
             }
         } else if is(at + 1, ":") && (is(at, "crate") || supers == depth) {
             at += 3 * supers.max(1);
-            names.extend(first_segments(&tokens[at]));
+            // Exported macros live in the crate root, whichever module defines them.
+            if !is(at + 1, "!") {
+                names.extend(first_segments(&tokens[at]));
+            }
         } else if let TokenTree::Group(group) = &tokens[at] {
             let is_module = at >= 2 && is(at - 2, "mod");
             root_names(group.stream(), depth + usize::from(is_module), names);
