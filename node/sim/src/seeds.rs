@@ -16,6 +16,10 @@ pub const PAST: &[(u64, &str)] = &[
     (91, "the same"),
     (141, "the same"),
     (
+        67,
+        "a restore to a time overlooked a clock that was slow only during an outage of the store",
+    ),
+    (
         1_796_096_033_016,
         "a watch update was based on a revision that its client had never received",
     ),

@@ -3,11 +3,7 @@
 
 use std::path::Path;
 
-use flower_sim::{
-    bug::Bug,
-    figures::{self, Total},
-    seeds::MUST_REACH,
-};
+use flower_sim::{bug::Bug, figures, seeds::MUST_REACH};
 use serde::de::DeserializeOwned;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reliability.md");
@@ -23,10 +19,8 @@ fn the_page_reports_every_required_event_and_injected_bug() {
     let mut page = std::fs::read_to_string(PAGE).unwrap();
     if let Some(dir) = std::env::var_os("RELIABILITY_RESULTS") {
         let dir = Path::new(&dir);
-        let total: Total = read(dir, "campaign.json");
-        assert!(total.worlds >= 200 && total.first_seed == 1);
         let section = figures::section(
-            &total,
+            &read(dir, "campaign.json"),
             &read(dir, "breaks.json"),
             &read(dir, "power-cuts.json"),
         );

@@ -116,6 +116,8 @@ impl Leader {
     async fn advance(&self, cursor: &mut Cursor) -> Result<()> {
         let archive = &self.archive;
         let timeline = archive.timeline().await?;
+        // Read first, so that only a later point can end its period.
+        let setback = self.state.lock().setback;
         let end = self.archivable().await?;
         let index = end.index;
         while let Some(after) = cursor.uploaded.filter(|uploaded| *uploaded < index) {
@@ -142,6 +144,9 @@ impl Leader {
         let (head, mut clock) = {
             let state = self.state.lock();
             let (mut head, mut clock) = (state.catalog.head.clone(), state.catalog.clock.clone());
+            if let Some(setback) = setback {
+                clock.open(setback);
+            }
             clock.observe(head.end(), &end, 2 * heartbeat_ms);
             match head.runs.last_mut().filter(|_| cursor.uploaded.is_some()) {
                 Some(run) => run.end = end.clone(),
@@ -161,6 +166,10 @@ impl Leader {
         };
         // No head may cover a time before the archive knows that it is ambiguous.
         self.save_clock(cursor, &timeline, &clock).await?;
+        self.state
+            .lock()
+            .setback
+            .take_if(|known| Some(*known) == setback);
         archive
             .upload(&timeline, HEAD, format::encode(&head)?)
             .await?;

@@ -33,6 +33,28 @@ impl Reading {
     }
 }
 
+/// The clock read `from_ms` after `high_ms` had been recorded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Setback {
+    from_ms: u64,
+    high_ms: u64,
+}
+
+impl Setback {
+    /// `None` if the clock is not behind.
+    pub fn of(from_ms: u64, high_ms: u64) -> Option<Self> {
+        (high_ms > from_ms.saturating_add(TOLERANCE_MS)).then_some(Self { from_ms, high_ms })
+    }
+
+    /// One that spans both.
+    pub fn merge(self, other: Self) -> Self {
+        Self {
+            from_ms: self.from_ms.min(other.from_ms),
+            high_ms: self.high_ms.max(other.high_ms),
+        }
+    }
+}
+
 /// A period in which the clock was behind a time that had already been recorded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -104,30 +126,35 @@ impl ClockRecord {
     pub fn observe(&mut self, previous: Option<&Point>, next: &Point, gap_ms: u64) {
         let now_ms = next.time_ms();
         let high_ms = next.at_ms.max(previous.map_or(0, |point| point.at_ms));
-        if high_ms > now_ms.saturating_add(TOLERANCE_MS) {
-            let mut period = Period {
-                from_ms: now_ms,
-                high_ms,
-                end: None,
-            };
-            while let Some(last) = self
-                .periods
-                .pop_if(|last| last.end.is_none_or(|end| end.at_ms >= period.from_ms))
-            {
-                period.from_ms = period.from_ms.min(last.from_ms);
-                period.high_ms = period.high_ms.max(last.high_ms);
-            }
-            self.periods.push(period);
+        if let Some(setback) = Setback::of(now_ms, high_ms) {
+            self.open(setback);
         } else if let Some(previous) = previous.filter(|point| {
             point.term != next.term || point.time_ms().saturating_add(gap_ms) < now_ms
         }) {
             self.readings.push(Reading::of(previous));
         }
-        if self.periods.len() > MAX_ITEMS {
-            self.periods[0].from_ms = self.periods.remove(0).from_ms;
-        }
         if self.readings.len() > MAX_ITEMS {
             self.readings.remove(0);
+        }
+    }
+
+    /// Opens a period, which absorbs those that it overlaps.
+    pub fn open(&mut self, Setback { from_ms, high_ms }: Setback) {
+        let mut period = Period {
+            from_ms,
+            high_ms,
+            end: None,
+        };
+        while let Some(last) = self
+            .periods
+            .pop_if(|last| last.end.is_none_or(|end| end.at_ms >= period.from_ms))
+        {
+            period.from_ms = period.from_ms.min(last.from_ms);
+            period.high_ms = period.high_ms.max(last.high_ms);
+        }
+        self.periods.push(period);
+        if self.periods.len() > MAX_ITEMS {
+            self.periods[0].from_ms = self.periods.remove(0).from_ms;
         }
     }
 

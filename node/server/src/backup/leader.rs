@@ -17,7 +17,7 @@ use super::{
     Archive,
     archiver::Cursor,
     catalog::Catalog,
-    clock::TOLERANCE_MS,
+    clock::{Setback, TOLERANCE_MS},
     format::{Manifest, Point},
     job::Tracker,
 };
@@ -27,6 +27,8 @@ const QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a stopping leader waits for a quorum to confirm that the window extends until now.
 const LAST_QUORUM_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often the leader checks whether its clock has gone back.
+const CLOCK_CHECK: Duration = Duration::from_millis(500);
 /// Warnings in a status.
 const MAX_WARNINGS: usize = 8;
 /// On-demand requests that are remembered, whether waiting or finished.
@@ -57,6 +59,8 @@ pub(super) struct State {
     pub drill: Option<Drill>,
     /// When everything was last known to be recoverable, or else the start of the term.
     pub caught_up_ms: u64,
+    /// How far the clock has gone back, if the archive does not know it yet.
+    pub setback: Option<Setback>,
     pub requests: Vec<(TakeBackup, Tracker)>,
     pub log_error: Option<String>,
     pub maintenance_error: Option<String>,
@@ -87,8 +91,25 @@ impl Leader {
         tokio::join!(
             self.keep_archiving(),
             self.keep_maintaining(),
-            self.keep_probing()
+            self.keep_probing(),
+            self.keep_watching_clock()
         );
+    }
+
+    /// The archive's points alone would miss a clock that is wrong only between two of them, as
+    /// during an outage of the store.
+    async fn keep_watching_clock(&self) {
+        let mut previous_ms = 0;
+        loop {
+            let stamp_ms = prepare::number(&*self.archive.consensus.view(), meta::STAMP);
+            let (high_ms, now_ms) = (stamp_ms.unwrap_or(0).max(previous_ms), self.now_ms());
+            if let Some(new) = Setback::of(now_ms, high_ms) {
+                let known = &mut self.state.lock().setback;
+                *known = Some(known.map_or(new, |known| known.merge(new)));
+            }
+            previous_ms = now_ms;
+            self.archive.env.tick(CLOCK_CHECK).await;
+        }
     }
 
     pub async fn flush(&self) {

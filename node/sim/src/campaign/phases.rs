@@ -145,7 +145,8 @@ impl Driver {
                         .is_some_and(|w| recent.contains(&w.latest_ms) && w.earliest_ms <= after_ms)
             })
         };
-        let healed_ms = true_ms();
+        // The leader takes up to half a second to notice that its clock was corrected.
+        let healed_ms = true_ms() + 600;
         self.until("backups resume", HEALS, |driver| {
             let statuses = driver.statuses.borrow();
             let window = statuses.last().and_then(|status| status.window);
