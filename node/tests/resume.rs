@@ -185,7 +185,7 @@ fn start_checker(
 }
 
 /// Writers and checkers running against a group.
-struct Work {
+struct Workload {
     nodes: Vec<Http>,
     history: History,
     stop: Arc<AtomicBool>,
@@ -194,7 +194,7 @@ struct Work {
     checkers: Vec<(tokio::task::JoinHandle<Model>, Arc<AtomicUsize>)>,
 }
 
-impl Work {
+impl Workload {
     async fn begin(nodes: Vec<Http>) -> Self {
         for name in NAMES {
             let args = json!({ "name": name, "coins": COINS });
@@ -278,7 +278,7 @@ async fn watches_see_only_real_states_in_order_ending_with_the_latest() {
     serve.watches.opens = 100_000;
     serve.watches.heartbeat_ms = 200;
     let mut nodes = group(APP, serve).await;
-    let work = Work::begin(nodes.iter().map(|node| node.http.clone()).collect()).await;
+    let work = Workload::begin(nodes.iter().map(|node| node.http.clone()).collect()).await;
     work.goes_on().await;
     step(&nodes[0], path::TRANSFER, &of(member(&nodes[1]))).await;
     work.goes_on().await;
@@ -306,7 +306,7 @@ fn a_killed_leader_leaves_no_gap_in_watches() {
     let at = |port: u16| ([127, 0, 0, 1], port).into();
     let http = |node: &Node| Http::new(at(node.base), at(node.base + 2), false);
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    let work = runtime.block_on(Work::begin(nodes.iter().map(http).collect()));
+    let work = runtime.block_on(Workload::begin(nodes.iter().map(http).collect()));
     for _ in 0..2 {
         runtime.block_on(work.goes_on());
         let killed = leader(&nodes, &[0, 1, 2]);

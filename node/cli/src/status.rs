@@ -69,14 +69,14 @@ struct Status {
     other_groups: Vec<groups::Other>,
 }
 
-type Answers = BTreeMap<MemberId, Result<Report, AdminError>>;
+type Responses = BTreeMap<MemberId, Result<Report, AdminError>>;
 
 /// Builds the rows from the configuration of `queried` and the members' reports.
-fn rows(queried: &Report, answers: &Answers) -> Vec<Row> {
+fn rows(queried: &Report, responses: &Responses) -> Vec<Row> {
     let Some(configuration) = &queried.configuration else {
         return Vec::new();
     };
-    let leading = answers
+    let leading = responses
         .values()
         .flatten()
         .filter(|report| report.role == Role::Leader);
@@ -97,7 +97,7 @@ fn rows(queried: &Report, answers: &Answers) -> Vec<Row> {
         })
     };
     let row = |(id, address): (&MemberId, &String)| {
-        let answer = answers.get(id);
+        let answer = responses.get(id);
         let report = answer.and_then(|answer| answer.as_ref().ok());
         Row {
             member: *id,
@@ -163,7 +163,7 @@ fn state(
     }
 }
 
-async fn fetch_reports(client: &AdminClient, queried: &Report, at: &Endpoint) -> Answers {
+async fn fetch_reports(client: &AdminClient, queried: &Report, at: &Endpoint) -> Responses {
     let members = queried.configuration.iter().flat_map(|c| c.members.iter());
     let asking = members.map(|(id, address)| async move {
         let own = queried.identity.member == Some(*id);
@@ -207,8 +207,8 @@ fn warnings(report: &Report) -> impl Iterator<Item = String> {
 }
 
 async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status {
-    let answers = fetch_reports(client, &queried, at).await;
-    let members = rows(&queried, &answers);
+    let responses = fetch_reports(client, &queried, at).await;
+    let members = rows(&queried, &responses);
     Status {
         cluster: queried.identity.cluster.as_ref().map(ToString::to_string),
         group: queried.identity.group.0,
@@ -218,7 +218,7 @@ async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status 
         formed: queried.formed,
         deployment: queried.deployment.as_ref().map(|d| d.hash.clone()),
         members,
-        warnings: answers.values().flatten().flat_map(warnings).collect(),
+        warnings: responses.values().flatten().flat_map(warnings).collect(),
         report: queried,
         other_groups: Vec::new(),
     }

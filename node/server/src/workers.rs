@@ -20,7 +20,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::env::{Env, LaneId, LaneLocal, Mono};
 use isolates::WorkerState;
 pub use isolates::{Call, Isolates};
-use pool::{Done, Job, Pool, Work};
+use pool::{Done, Evaluation, Job, Pool};
 pub(crate) use problems::no_worker;
 use problems::{
     load_too_slow, over_budget, overloaded, page_too_slow, panicked, share_used, stopping,
@@ -323,7 +323,7 @@ impl Workers {
         let start = || env.tasks.spawn("workers", self.clone().supervise());
         self.0.supervisor.call_once(start);
         let mut scope = request.scope;
-        let work: Work =
+        let work: Evaluation =
             Box::new(move |isolates, deadline| Box::new(scope.run(|| work(isolates, deadline))));
         let done: Done = Box::new(move |result| {
             let typed = result.and_then(|output| output.downcast().map_err(|_| panicked().into()));

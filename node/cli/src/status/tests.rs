@@ -69,14 +69,14 @@ fn rows_show_roles_states_and_lag() {
     let mut learner = report(3, Role::Learner);
     learner.ready = false;
     learner.not_ready = Some("12 s behind".into());
-    let answers: Answers = [
+    let responses: Responses = [
         (MemberId(1), Ok(leader)),
         (MemberId(2), Ok(queried.clone())),
         (MemberId(3), Ok(learner)),
         (MemberId(4), Ok(report(9, Role::None))),
     ]
     .into();
-    let rows = rows(&queried, &answers);
+    let rows = rows(&queried, &responses);
     let summary: Vec<_> = rows
         .iter()
         .map(|r| (r.role, r.state.as_str(), r.lag_entries))
@@ -97,9 +97,9 @@ fn rows_show_roles_states_and_lag() {
 fn a_leader_without_a_quorum_is_not_called_ready() {
     let mut queried = report(1, Role::Leader);
     queried.quorum_lease = false;
-    let answers: Answers = [(MemberId(1), Ok(queried.clone()))].into();
+    let responses: Responses = [(MemberId(1), Ok(queried.clone()))].into();
     assert_eq!(
-        rows(&queried, &answers)[0].state,
+        rows(&queried, &responses)[0].state,
         "no quorum: writes are unavailable"
     );
 }
@@ -111,8 +111,9 @@ fn shows_unresponsive_members() {
         endpoint: "e".into(),
         why: "w".into(),
     };
-    let answers: Answers = [(MemberId(1), Err(gone)), (MemberId(2), Ok(queried.clone()))].into();
-    let rows = rows(&queried, &answers);
+    let responses: Responses =
+        [(MemberId(1), Err(gone)), (MemberId(2), Ok(queried.clone()))].into();
+    let rows = rows(&queried, &responses);
     assert_eq!(
         (rows[1].role, rows[1].state.as_str()),
         ("leader", "unreachable")
@@ -136,8 +137,8 @@ fn an_unreachable_member_may_be_connected_to_its_leader() {
         follower(3, Some(60_000)),
         follower(4, None),
     ];
-    let answers: Answers = [(MemberId(1), Ok(queried.clone()))].into();
-    let states: Vec<String> = rows(&queried, &answers)
+    let responses: Responses = [(MemberId(1), Ok(queried.clone()))].into();
+    let states: Vec<String> = rows(&queried, &responses)
         .into_iter()
         .map(|r| r.state)
         .collect();
@@ -171,15 +172,15 @@ fn uses_the_leaders_report_for_unresolvable_members() {
     };
     leader.followers = vec![follower(2, 3, Some(100)), follower(3, 90, Some(60_000))];
     let others = || (2..=4).map(|n| (MemberId(n), unknown()));
-    let mut answers: Answers = others().collect();
-    answers.insert(MemberId(1), Ok(leader.clone()));
+    let mut responses: Responses = others().collect();
+    responses.insert(MemberId(1), Ok(leader.clone()));
     let summary = |rows: Vec<Row>| -> Vec<_> {
         let rows = rows.into_iter();
         rows.map(|r| (r.member.0, r.role, r.state, r.lag_entries))
             .collect()
     };
     assert_eq!(
-        summary(rows(&leader, &answers)),
+        summary(rows(&leader, &responses)),
         [
             (1, "leader", "ready".to_owned(), None),
             (
@@ -200,10 +201,10 @@ fn uses_the_leaders_report_for_unresolvable_members() {
     // The queried node is a follower, which knows the leader and its own lag.
     let mut queried = report(2, Role::Follower);
     queried.positions.committed = 20;
-    let mut answers: Answers = others().collect();
-    answers.insert(MemberId(1), unknown());
-    answers.insert(MemberId(2), Ok(queried.clone()));
-    let summary = summary(rows(&queried, &answers));
+    let mut responses: Responses = others().collect();
+    responses.insert(MemberId(1), unknown());
+    responses.insert(MemberId(2), Ok(queried.clone()));
+    let summary = summary(rows(&queried, &responses));
     assert_eq!(summary[0], (2, "voter", "ready".to_owned(), Some(8)));
     assert_eq!(summary[1], (1, "leader", here.to_owned(), None));
 }

@@ -97,19 +97,19 @@ impl Listener for RealListener {
 
 /// Real threads, each started by its first job. All exit when this is dropped.
 pub struct RealLanes {
-    lanes: Mutex<HashMap<LaneId, Arc<Lane>>>,
+    lanes: Mutex<HashMap<LaneId, Arc<DedicatedThread>>>,
     abandoned: Arc<AtomicUsize>,
 }
 
-struct Lane {
+struct DedicatedThread {
     id: LaneId,
-    state: Mutex<LaneState>,
+    state: Mutex<ThreadState>,
     wake: Condvar,
     abandoned: Arc<AtomicUsize>,
 }
 
 #[derive(Default)]
-struct LaneState {
+struct ThreadState {
     jobs: VecDeque<Job>,
     /// Counts replacements: a thread of an older generation takes no more jobs.
     generation: u64,
@@ -139,7 +139,7 @@ impl Lanes for RealLanes {
         let lane = match lanes.get(&id) {
             Some(lane) => lane.clone(),
             None => {
-                let lane = Arc::new(Lane {
+                let lane = Arc::new(DedicatedThread {
                     id,
                     state: Mutex::default(),
                     wake: Condvar::new(),
@@ -193,7 +193,7 @@ impl Drop for RealLanes {
     }
 }
 
-fn start(lane: &Arc<Lane>, generation: u64) -> Result<(), LaneGone> {
+fn start(lane: &Arc<DedicatedThread>, generation: u64) -> Result<(), LaneGone> {
     let id = lane.id;
     let lane = lane.clone();
     std::thread::Builder::new()
@@ -207,7 +207,7 @@ fn start(lane: &Arc<Lane>, generation: u64) -> Result<(), LaneGone> {
         })
 }
 
-fn run(lane: &Lane, generation: u64) {
+fn run(lane: &DedicatedThread, generation: u64) {
     let mut local = LaneLocal::default();
     while let Some(job) = next(lane, generation) {
         if catch_unwind(AssertUnwindSafe(|| job(&mut local))).is_err() {
@@ -225,7 +225,7 @@ fn run(lane: &Lane, generation: u64) {
 }
 
 /// The next job; `None` when the thread must end. Jobs queued before a close still run.
-fn next(lane: &Lane, generation: u64) -> Option<Job> {
+fn next(lane: &DedicatedThread, generation: u64) -> Option<Job> {
     let mut state = lane.state.lock();
     loop {
         if state.generation != generation {

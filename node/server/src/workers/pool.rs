@@ -31,7 +31,7 @@ const MAX_WAKE_UP: Duration = Duration::from_millis(8);
 const CLASSES: [Class; 3] = [Class::Query, Class::Mutation, Class::Watch];
 
 pub(super) type Output = Box<dyn Any + Send>;
-pub(super) type Work = Box<dyn FnOnce(&mut Isolates, &Deadline) -> Output + Send>;
+pub(super) type Evaluation = Box<dyn FnOnce(&mut Isolates, &Deadline) -> Output + Send>;
 /// A completion callback. It may submit more jobs, so the pool must be unlocked when it runs.
 pub(super) type Done = Box<dyn FnOnce(Result<Output, Box<Problem>>) + Send>;
 
@@ -42,7 +42,7 @@ pub(super) struct Job {
     /// The latest start time.
     pub deadline: Mono,
     pub penalised: bool,
-    pub work: Work,
+    pub work: Evaluation,
     pub done: Done,
 }
 
@@ -227,7 +227,7 @@ impl Pool {
     }
 
     /// Starts the next job that `worker` may run, or marks the worker as asleep.
-    pub fn start(&mut self, worker: usize, now: Mono) -> Option<(Work, Deadline, Wall)> {
+    pub fn start(&mut self, worker: usize, now: Mono) -> Option<(Evaluation, Deadline, Wall)> {
         if let Some(woken) = self.workers[worker].woken.take() {
             self.wake_up = (self.wake_up * 7 + (now - woken).min(MAX_WAKE_UP)) / 8;
         }
