@@ -32,16 +32,16 @@ pub const TWICE: &[u64] = &[1, 2];
 /// because any change to the node perturbs every run. No seed has yet caught the bugs that are not
 /// listed.
 pub const CATCHES: &[(Break, u64, u64)] = &[
-    (Break::CertificateForgetsRange, 31, 100),
-    (Break::FenceBeforeCommit, 36, 100),
+    (Break::CertificateForgetsRange, 1, 100),
+    (Break::FenceBeforeCommit, 2, 100),
     (Break::LeaderRestore, 1, 100),
     (Break::MemberIdReused, 4, 100),
     (Break::NoFlush, 1, 100),
-    (Break::PurgePastCheckpoint, 13, 100),
+    (Break::PurgePastCheckpoint, 6, 100),
     (Break::ReaderRecordNotWritten, 1, 100),
     (Break::ReceiptOutsidePatch, 1, 100),
     (Break::StaleAdminCall, 3, 100),
-    (Break::VoteAfterLog, 10, 100),
+    (Break::VoteAfterLog, 4, 100),
     (Break::WatchSkips, 1, 100),
     (Break::WrongMemberAccepted, 24, 100),
 ];
@@ -51,7 +51,7 @@ pub const ENOUGH_TO_REACH_ALL: u64 = 200;
 
 /// Seeds that together reach all required states, or most of them after a change. A campaign
 /// reports the current set.
-pub const REACH_MOST: &[u64] = &[24, 86, 119, 114, 112];
+pub const REACH_MOST: &[u64] = &[97, 79, 86, 135, 123, 114];
 
 /// States that a campaign must reach. Those that random runs reach too rarely are counted but not
 /// listed: snapshot transfers that lose their sender or receiver, which the snapshot scenarios
