@@ -11,7 +11,7 @@ use flower_engine::{
     txn::receipt::{self, Ended, Fingerprint, Receipt, Scope},
 };
 
-pub const APP: &str = include_str!("app.js");
+pub const APP: &str = include_str!("../tests/app.js");
 
 /// A deployed application with rows, cells and receipts.
 pub struct Database {

@@ -18,7 +18,7 @@ export const add = mutation({ args: { n: t.int(0, 9) } }, (tx, { n }) => {
   tx.notes.insert({ text: "note", n });
   return tx.get(size, { n });
 });
-export const list = query((db) => [...db.notes.byN.range(), ...size.byValue.range()]);
+export const list = query((db) => [...db.notes.byN.range(), ...db.size.byValue.range()]);
 
 const anything = { args: { value: t.json() } };
 export const echo = query(anything, (_, { value }) => value);
