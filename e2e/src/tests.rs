@@ -79,7 +79,7 @@ impl std::fmt::Display for Unavailable {
 
 impl std::error::Error for Unavailable {}
 
-/// What a test installs.
+/// The build of Flower that a test installs.
 #[derive(PartialEq, Eq)]
 pub enum Installs {
     /// Nothing: it uses the test images.
@@ -91,7 +91,7 @@ pub enum Installs {
 }
 
 impl Test {
-    /// What the test installs in place of the test images.
+    /// The build that replaces the test images for this test.
     pub fn installs(&self) -> Installs {
         if [release::CHARTS.name, release::PLAIN.name].contains(&self.name) {
             return Installs::Release;

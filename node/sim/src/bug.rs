@@ -81,7 +81,7 @@ impl Bug {
         self.texts().0
     }
 
-    /// What it does, as `docs/reliability.md` says it.
+    /// Its description in `docs/reliability.md`.
     pub fn description(self) -> &'static str {
         self.texts().1
     }

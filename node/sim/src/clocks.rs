@@ -44,7 +44,7 @@ pub(crate) fn jumps(rng: &mut StdRng, end_ms: u64, minority: bool) -> Vec<(u64, 
     all
 }
 
-/// What has happened to the clocks in a run.
+/// The history of the clocks in a run.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Clocks {
     /// Every offset that a wall clock has had, with the true time at which it was set.

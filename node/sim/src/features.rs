@@ -49,7 +49,7 @@ impl BackupPlan {
     }
 }
 
-/// What a seed determines besides its [`Plan`].
+/// The settings that a seed determines besides its [`Plan`].
 #[derive(Debug, Clone)]
 pub(crate) struct Features {
     pub backup: Option<BackupPlan>,

@@ -1,4 +1,4 @@
-//! What a group reports about its partitions and its place in the cluster.
+//! A group's report on its partitions and its place in the cluster.
 
 use flower_api::{
     GroupId, PartitionId,

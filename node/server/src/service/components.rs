@@ -14,7 +14,7 @@ use crate::{
     partition::read::watch::Watches,
 };
 
-/// What HTTP handlers use. None of it defaults to a partition: administering one takes a
+/// The dependencies of HTTP handlers. None defaults to a partition: administering one takes a
 /// [`Tenant`](crate::group::Tenant).
 pub(crate) struct Components {
     pub group: Arc<Group>,

@@ -64,7 +64,7 @@ impl Write {
     }
 }
 
-/// What is known about the cluster that wrote the archive.
+/// The recorded history of the cluster that wrote the archive.
 pub(crate) struct Source<'a> {
     /// Its final rows, which the other checkers have matched with the clients' histories.
     pub rows: &'a Rows,
