@@ -1,5 +1,7 @@
 //! Admin API for partitions and for clusters of several Raft groups.
 
+mod quota;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -7,6 +9,8 @@ use crate::{
     ids::{GroupId, PartitionId},
     report::{BuildInfo, FailedBuildInfo},
 };
+
+pub use quota::{MAX_QUOTA, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage};
 
 /// Most groups in a cluster.
 pub const MAX_GROUPS: u32 = 64;
@@ -32,6 +36,8 @@ pub mod path {
     pub const DELETE: &str = "/v1/admin/partitions/delete";
     /// Takes [`Move`](super::Move).
     pub const MOVE: &str = "/v1/admin/partitions/move";
+    /// Takes [`SetQuota`](super::SetQuota).
+    pub const QUOTA: &str = "/v1/admin/partitions/quota";
     /// Prefix of the admin routes for a single partition.
     pub const SCOPE: &str = "/v1/admin/p/";
 
@@ -59,6 +65,12 @@ pub mod code {
     pub const REJECTED: &str = "partitions-rejected";
     /// No node of the group responded.
     pub const GROUP_UNAVAILABLE: &str = "group-unavailable";
+    /// The write would take the partition above its quota of stored bytes.
+    pub const STORAGE_QUOTA: &str = "storage-quota-exceeded";
+    /// The partition has used its quota of calls per second on this node.
+    pub const CALL_QUOTA: &str = "call-quota-exceeded";
+    /// The partition has used its quota of open watches on this node.
+    pub const WATCH_QUOTA: &str = "watch-quota-exceeded";
 }
 
 /// Checks the name of a partition other than `_`.
