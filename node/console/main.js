@@ -9,6 +9,7 @@ import { derived } from "./views/derived.js";
 import { functions } from "./views/functions.js";
 import { jobs } from "./views/jobs.js";
 import { overview } from "./views/overview.js";
+import { partitions } from "./views/partitions.js";
 import { tables } from "./views/tables.js";
 import { code, empty, failure, muted } from "./widgets.js";
 
@@ -19,6 +20,7 @@ const VIEWS = [
   { id: "functions", title: "Functions", render: functions, application: true, icon: "m8 7-5 5 5 5m8-10 5 5-5 5M13.5 5l-3 14" },
   { id: "derived", title: "Derived values", render: derived, application: true, icon: "M3 4h6v5H3zm0 11h6v5H3zm12-5.5h6v5h-6zM9 6.5h3v11H9m3-5.5h3" },
   { id: "jobs", title: "Timers and queues", render: jobs, application: true, icon: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16m0 4v4l3 2" },
+  { id: "partitions", title: "Partitions", render: partitions, icon: "M4 4h7v7H4zm9 0h7v7h-7zM4 13h7v7H4zm9 0h7v7h-7z" },
   { id: "deployments", title: "Deployments", render: deployments, icon: "m12 4 9 5-9 5-9-5zM3 14.5l9 5 9-5" },
   { id: "backups", title: "Backups", render: backups, icon: "M3 5h18v4H3zm2 4v10h14V9m-9 4h4" },
 ];

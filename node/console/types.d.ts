@@ -71,8 +71,24 @@ export interface Deployments {
   rejection: string | null;
 }
 
+export interface Quota {
+  storedBytes?: number;
+  callsPerSecond?: number;
+  watches?: number;
+}
+
+export interface Tenant {
+  name: string;
+  group: number;
+  state: string;
+  deployment: string | null;
+  failedBuild?: { why: string };
+  quota?: Quota;
+  usage?: { storedBytes?: number; callsPerSecond: number; cpuCores: number; watches: number };
+}
+
 export interface Partitions {
-  partitions: { name: string; group: number; state: string; deployment: string | null; failedBuild?: { why: string } }[];
+  partitions: Tenant[];
   unavailable: number[];
 }
 

@@ -107,6 +107,11 @@ fn the_client_keeps_partitions_apart_and_follows_a_move() {
 }
 
 #[test]
+fn the_client_waits_out_quotas_and_reports_them() {
+    cluster_script("quotas.mjs");
+}
+
+#[test]
 fn end_users_are_authenticated_and_isolated() {
     cluster_script("users.mjs");
 }

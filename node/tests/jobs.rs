@@ -78,7 +78,7 @@ impl Node {
         self.cli(&format!("deploy {}", file.path().display()))
     }
 
-    fn metric(&self, series: &str) -> f64 {
+    pub fn metric(&self, series: &str) -> f64 {
         let mut stream = TcpStream::connect(("127.0.0.1", self.base + 2)).unwrap();
         stream
             .write_all(b"GET /metrics HTTP/1.0\r\nhost: localhost\r\n\r\n")

@@ -3,6 +3,7 @@
 mod cluster;
 mod deployments;
 mod isolation;
+mod quotas;
 
 use cluster::{APP, Cluster};
 use serde_json::json;
@@ -255,7 +256,7 @@ fn bad_requests_change_nothing() {
     let cluster = Cluster::start(2);
     let node = &cluster.nodes[1];
     node.ok("partition create a --group 0");
-    let before = node.ok("partition list");
+    let before = node.list_without_rates();
     for (command, reason) in [
         ("partition create Acme", "lowercase"),
         ("partition create b --group 2", "group 2 does not exist"),
@@ -283,5 +284,5 @@ fn bad_requests_change_nothing() {
             .contains("another group or cluster")
     );
     assert_eq!(node.ok("partition create a")["changed"], false);
-    assert_eq!(node.ok("partition list"), before);
+    assert_eq!(node.list_without_rates(), before);
 }

@@ -117,6 +117,9 @@ fn the_metrics() {
         no token. Counters start at 0. Unavailable values, such as the memory limit outside a \
         cgroup or a ratio for an empty database, are omitted. The `member` label is a member id. \
         In metric names, `image` means a snapshot.\n\n\
+        A metric with a `partition` label covers `_` and the ten named partitions with the highest \
+        values above 0, for each `quota` if it has that label too. `flower partition list` shows \
+        all of them; see [Quotas and usage](../guide/quotas.md).\n\n\
         | Name | Type | Labels | Description |\n| --- | --- | --- | --- |\n"
         .to_owned();
     for metric in metrics::METRICS {

@@ -16,8 +16,10 @@ impl FeatureLevel {
     pub const PARTITIONS: Self = Self(2);
     /// Access rules, staged deployments, and the extended index and field types.
     pub const APPLICATIONS: Self = Self(3);
+    /// Quotas of partitions.
+    pub const QUOTAS: Self = Self(4);
     /// The highest level that this build supports.
-    pub const SUPPORTED: Self = Self::APPLICATIONS;
+    pub const SUPPORTED: Self = Self::QUOTAS;
 }
 
 impl fmt::Display for FeatureLevel {
@@ -27,6 +29,7 @@ impl fmt::Display for FeatureLevel {
             Self::JOBS => f.write_str(" (timers and queues)"),
             Self::PARTITIONS => f.write_str(" (partitions and groups)"),
             Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
+            Self::QUOTAS => f.write_str(" (quotas)"),
             _ => Ok(()),
         }
     }

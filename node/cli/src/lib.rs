@@ -114,7 +114,7 @@ enum Command {
     Timers(jobs::JobsArgs),
     /// Show queues, or list, cancel and retry their messages.
     Queues(jobs::JobsArgs),
-    /// Create, list, delete and move partitions.
+    /// Create, list, delete and move partitions, and set their quotas.
     Partition(partition::PartitionArgs),
     /// Show the rows of a table.
     Data(table::data::DataArgs),

@@ -1,12 +1,14 @@
 //! `flower partition`, and the `--partition` option of other commands.
 
+mod quota;
+
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use flower_api::{
     GroupId,
     admin::{AdminError, Endpoint},
-    partitions::{Create, Delete, Move, PartitionInfo, PartitionList, Placement, code, path},
+    partitions::{Create, Delete, Move, Placement, TenantInfo, TenantList, code, path},
     transport::{AdminRequest, AdminTransport, Patience},
 };
 use flower_engine::partition::Partition;
@@ -74,7 +76,9 @@ enum Action {
         #[arg(long)]
         for_import: bool,
     },
-    /// List the partitions, their groups and the state of their deployments.
+    /// List the partitions, their groups, usage and quotas, and the state of their deployments.
+    ///
+    /// CPU is in cores. It and the calls are averages over the last minute, on all nodes of the group.
     ///
     /// Exits with 4 if a group is unavailable, because the list is then incomplete.
     List,
@@ -96,12 +100,18 @@ enum Action {
         #[arg(long, visible_alias = "to")]
         group: u32,
     },
+    /// Show a partition's quota and usage, or change its quota.
+    ///
+    /// A limit that is not given stays as it is. The first quota in a group raises its feature level,
+    /// which rules out older releases.
+    Quota(quota::QuotaArgs),
 }
 
 pub(super) async fn partition(args: PartitionArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
     let (placement, done) = match args.action {
         Action::List => return list(&client, &at, output).await,
+        Action::Quota(args) => return quota::quota(&client, &at, args, output).await,
         Action::Create {
             name,
             group,
@@ -183,20 +193,34 @@ async fn change(
     }
 }
 
-async fn list(client: &AdminClient, at: &Endpoint, output: Output) -> Result<(), Failure> {
+async fn tenants(client: &AdminClient, at: &Endpoint) -> Result<TenantList, AdminError> {
     let request = AdminRequest {
         patience: Patience::Long,
         ..AdminRequest::get(path::PARTITIONS)
     };
-    let list: PartitionList = showing("querying all groups", client.exchange(at, request))
+    showing("querying all groups", client.exchange(at, request))
         .await?
-        .decoded(at)?;
+        .decoded(at)
+}
+
+async fn list(client: &AdminClient, at: &Endpoint, output: Output) -> Result<(), Failure> {
+    let list = tenants(client, at).await?;
     for group in &list.unavailable {
         print::complain(format_args!(
             "group {group} is unavailable, so its partitions are not listed"
         ));
     }
-    let head = ["NAME", "GROUP", "STATE", "APPLICATION", "DEPLOYMENT"];
+    let head = [
+        "NAME",
+        "GROUP",
+        "STATE",
+        "APPLICATION",
+        "STORED",
+        "CPU",
+        "CALLS/S",
+        "WATCHES",
+        "DEPLOYMENT",
+    ];
     match output {
         Output::Json => print::json(&list)?,
         Output::Text => print::line(
@@ -210,16 +234,35 @@ async fn list(client: &AdminClient, at: &Endpoint, output: Output) -> Result<(),
     Ok(())
 }
 
-fn row(partition: &PartitionInfo) -> Vec<String> {
+fn row(
+    TenantInfo {
+        partition,
+        quota,
+        usage,
+    }: &TenantInfo,
+) -> Vec<String> {
+    let unknown = || "-".to_owned();
+    let cell = |(used, limit): (String, Option<String>)| match limit {
+        Some(limit) => format!("{used} of {limit}"),
+        None => used,
+    };
+    let [stored, calls, watches] = match usage {
+        Some(usage) => quota::figures(*usage, quota.unwrap_or_default()).map(cell),
+        None => [unknown(), unknown(), unknown()],
+    };
     vec![
         partition.name.0.clone(),
         partition.group.to_string(),
         format!("{:?}", partition.state).to_lowercase(),
         format!("{:.12}", partition.deployment.as_deref().unwrap_or("-")),
+        stored,
+        usage.map_or_else(unknown, |usage| format!("{:.3}", usage.cpu_cores)),
+        calls,
+        watches,
         match (&partition.build, &partition.failed_build) {
             (Some(build), _) => build.to_string(),
             (_, Some(failed)) => format!("rejected {:.12}: {}", failed.hash, failed.why),
-            _ => "-".to_owned(),
+            _ => unknown(),
         },
     ]
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use flower_api::{
+    partitions::code::{CALL_QUOTA, WATCH_QUOTA},
     watch::{Changed, Failed, Moved, Open, Query, Reload, Step, frame},
     wire::{Problem, code},
 };
@@ -138,6 +139,10 @@ fn refused(answer: &BufferedResponse, pause: Duration) -> Result<Duration, Failu
         // Retrying until something is deployed would look like a hang.
         Ok(problem) if problem.code == code::NO_APPLICATION => Err(problem.into()),
         Ok(problem) if !problem.retryable => Err(problem.into()),
+        Ok(problem) if [CALL_QUOTA, WATCH_QUOTA].contains(&&*problem.code) => {
+            print::complain(format_args!("{problem}; retrying"));
+            Ok(pause)
+        }
         _ => Ok(pause),
     }
 }

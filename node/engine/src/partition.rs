@@ -8,6 +8,7 @@ pub mod catalog;
 mod command;
 mod keys;
 mod lifecycle;
+pub mod quota;
 mod records;
 mod rollout;
 #[cfg(test)]

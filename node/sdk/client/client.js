@@ -13,6 +13,8 @@ const ABSENT_MS = 5_000;
 const ABSENT_TRIES = 5;
 /** Consecutive failures, about 30 s, after which a watch reports even a temporary error. */
 const OUTAGE_TRIES = 12;
+/** The same for a partition's quota. The earlier tries may find room on another node. */
+const QUOTA_TRIES = 2;
 /** A node answers within its own limit, which is shorter. */
 const ATTEMPT_MS = 15_000;
 /** A node says at least every 15 s that there is nothing new; twice that, and it is gone. */
@@ -1195,7 +1197,8 @@ class Watcher {
       this.#failed(error);
       return REFUSED_MS;
     }
-    this.#failedAfter(problem && problem.code !== "timeout" ? OUTAGE_TRIES : ABSENT_TRIES, error);
+    if (problem?.code.endsWith("-quota-exceeded")) this.#failedAfter(QUOTA_TRIES, error);
+    else this.#failedAfter(problem && problem.code !== "timeout" ? OUTAGE_TRIES : ABSENT_TRIES, error);
     return retryAfter(response);
   }
 

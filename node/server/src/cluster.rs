@@ -10,6 +10,7 @@ mod rollout;
 pub(crate) mod rpc;
 mod staging;
 mod status;
+mod usage;
 mod validation;
 
 use std::sync::Arc;

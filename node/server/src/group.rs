@@ -29,6 +29,7 @@ use crate::{
     metrics::Metrics,
     net::forward::Forwarder,
     partition::{
+        quota::Gate,
         read::{Reader, query::Queries, shared::evaluation::unreadable, watch},
         write::{
             Writer, WriterParts, backfill::Builder, relay, route::Router, scheduler::Scheduler,
@@ -122,6 +123,10 @@ impl Group {
 
     pub fn id(&self) -> GroupId {
         self.consensus.me().group
+    }
+
+    pub fn gate(&self) -> &Gate {
+        self.router.writer().gate()
     }
 
     pub fn now(&self) -> Mono {

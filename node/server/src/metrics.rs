@@ -15,11 +15,13 @@ use prometheus::{
 mod observed;
 mod scrape;
 mod table;
+mod tenants;
 mod timers;
 
 pub(crate) use observed::Clocks;
 pub use observed::{CacheUse, FileUse, Observed, WatchStats};
 pub use table::{Kind, METRICS, Metric};
+pub(crate) use tenants::{Activity, QuotaKind, TenantSample, Tenants};
 
 /// The kind of a client call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -224,7 +226,7 @@ impl Metrics {
 
     /// The exposition in Prometheus' text format.
     pub fn exposition(&self, report: &Report, observed: &Observed) -> String {
-        self.exposition_with(report, observed, Clocks::default())
+        self.exposition_with(report, observed, Clocks::default(), &Tenants::default())
     }
 
     pub(crate) fn exposition_with(
@@ -232,9 +234,10 @@ impl Metrics {
         report: &Report,
         observed: &Observed,
         clocks: Clocks,
+        tenants: &Tenants,
     ) -> String {
         let mut families = self.registry.gather();
-        families.extend(scrape::gather(report, observed, clocks));
+        families.extend(scrape::gather(report, observed, clocks, tenants));
         families.sort_by(|a, b| a.name().cmp(b.name()));
         let mut text = Vec::new();
         // Encoding into a vector fails only for an empty family, and none is created.

@@ -1,5 +1,6 @@
 //! Outgoing connections, request forwarding and request memory permits.
 
+pub(crate) mod admission;
 pub mod dial;
 pub mod forward;
 pub mod permit;

@@ -1,5 +1,6 @@
 //! The read and write paths of a partition.
 
+pub(crate) mod quota;
 pub mod read;
 pub mod write;
 

@@ -1,7 +1,9 @@
 //! The threads that run application code. `pool` schedules calls, `supervisor` enforces their
-//! time limits, and `isolates` holds the JavaScript state of each thread.
+//! time limits, and `isolates` holds the JavaScript state of each thread. `meters` accounts for
+//! the load of each partition.
 
 mod isolates;
+mod meters;
 mod pool;
 mod problems;
 mod supervisor;
@@ -20,6 +22,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::env::{Env, LaneId, LaneLocal, Mono};
 use isolates::WorkerState;
 pub use isolates::{Call, Isolates};
+pub(crate) use meters::{Meters, WatchSlot};
 use pool::{Done, Evaluation, Job, Pool};
 pub(crate) use problems::no_worker;
 use problems::{
@@ -72,6 +75,7 @@ struct Inner {
     limits: Limits,
     queue: usize,
     pool: Mutex<Pool>,
+    meters: Meters,
     states: Vec<Arc<WorkerState>>,
     /// Seeds `crypto` in each new isolate. It outlives the threads, so no seed is used twice.
     entropy: Arc<Mutex<StdRng>>,
@@ -115,6 +119,7 @@ impl Workers {
             limits,
             queue,
             pool: Mutex::new(Pool::new(count)),
+            meters: Meters::new(env.clock.clone()),
             states: (0..count).map(|_| Arc::default()).collect(),
             entropy: Arc::new(Mutex::new(env.seeds.child("application crypto").rng())),
             stuck: AtomicU64::new(0),
@@ -129,6 +134,10 @@ impl Workers {
         for state in &self.0.states {
             state.error_details.store(enabled, Ordering::Relaxed);
         }
+    }
+
+    pub(crate) fn meters(&self) -> &Meters {
+        &self.0.meters
     }
 
     /// The limits of one evaluation.

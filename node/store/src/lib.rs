@@ -21,6 +21,7 @@ pub mod recovery;
 pub mod sabotage;
 #[cfg(feature = "sim")]
 pub mod sim_disk;
+mod sizes;
 pub mod state;
 mod tables;
 mod upgrade;
@@ -42,4 +43,4 @@ pub use state::{
     Applied, Checkpointed, Commit, CommitResult, OpenReport, PageCacheStats, State, StateStats,
 };
 pub use value_cache::ValueCacheStats;
-pub use view::{StateView, Totals, Views};
+pub use view::{Measurement, StateView, Totals, Views};

@@ -22,9 +22,10 @@ use crate::{
     disk::{Disk, FileName},
     error::{Fatal, OpenError},
     record::{LogPosition, Payload},
+    sizes::Sizes,
     tables::{self, OWN, own},
     value_cache::{ValueCache, ValueCacheStats},
-    view::{Registry, Standing, StateView, Totals, Views, seq_of},
+    view::{Measurement, Registry, Standing, StateView, Totals, Views, seq_of},
 };
 
 pub(crate) use bulk::write_run;
@@ -159,7 +160,7 @@ impl State {
         let open = Arc::new(found.open);
         let cache = Arc::new(ValueCache::new(value_cache_bytes));
         let registry = Arc::new(Registry::default());
-        let first = StateView::newest(&open, &cache, &registry)
+        let first = StateView::newest(&open, &cache, &registry, None)
             .map_err(|e| OpenError::from_redb(FILE, e))?;
         let standing = first.standing().clone();
         let state = Self {
@@ -271,8 +272,21 @@ impl State {
         })
     }
 
-    fn committed_view(&mut self, what: &str) -> Result<StateView, Fatal> {
-        StateView::newest(&self.open, &self.cache, &self.registry).map_err(|e| self.fail(what, e))
+    fn committed_view(
+        &mut self,
+        what: &str,
+        sizes: Option<Arc<Sizes>>,
+    ) -> Result<StateView, Fatal> {
+        StateView::newest(&self.open, &self.cache, &self.registry, sizes)
+            .map_err(|e| self.fail(what, e))
+    }
+
+    /// Publishes the result of [`StateView::measure`]. It is dropped if a commit has finished since
+    /// that view was taken, and overwritten by one that has begun.
+    pub fn finish_measurement(&mut self, measurement: Measurement) {
+        if let Some(view) = self.view().measured(measurement) {
+            self.views.publish(view);
+        }
     }
 
     /// Resizes the value cache, and the one that replaces it when a snapshot is installed.
@@ -316,7 +330,7 @@ impl State {
         self.open = Arc::new(opened.open);
         self.cache = Arc::new(ValueCache::new(self.value_cache_bytes));
         self.buffer = Buffer::default();
-        let view = self.committed_view("opening an installed snapshot")?;
+        let view = self.committed_view("opening an installed snapshot", None)?;
         self.views.publish(view);
         self.standing = self.views.newest().standing().clone();
         self.durable = self.standing.applied;
@@ -361,9 +375,10 @@ pub(crate) fn put_membership(
     Ok(())
 }
 
-/// An empty commit that makes all earlier commits durable and stores the data for a quick repair.
-pub(crate) fn commit_durably(open: &OpenFile) -> Result<(), redb::Error> {
+/// Makes all earlier commits durable, with their sizes and the data for a quick repair.
+fn commit_durably(open: &OpenFile, sizes: &Sizes, checksum: u128) -> Result<(), redb::Error> {
     let mut txn = open.db.begin_write()?;
+    sizes.save(&txn, checksum)?;
     txn.set_durability(Durability::Immediate)?;
     txn.set_quick_repair(true);
     txn.commit()?;

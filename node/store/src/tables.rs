@@ -21,6 +21,9 @@ pub(crate) const OWN: ByteTable = TableDefinition::new("own");
 /// In `raft.redb`: encoded records by index.
 pub(crate) const LOG: TableDefinition<'static, u64, &'static [u8]> = TableDefinition::new("log");
 
+/// In `state.redb`, once the group uses quotas: the sizes of the partitions. Not replicated.
+pub(crate) const SIZES: ByteTable = TableDefinition::new("sizes");
+
 /// In `state.redb`: the table of a replicated space.
 pub(crate) const fn of_space(space: Space) -> ByteTable {
     TableDefinition::new(space.name())

@@ -20,14 +20,18 @@ use self::{filter::Filter, stored::Stored};
 use crate::{
     backend::OpenFile,
     record::{LogPosition, Payload, last_writes},
+    sizes::Sizes,
     tables::{OWN, own},
     value_cache::ValueCache,
 };
 
 mod filter;
+mod partitions;
 mod stored;
 #[cfg(all(test, feature = "sim"))]
 mod tests;
+
+pub use partitions::Measurement;
 
 /// The state file's metadata, updated in the same transaction as its contents.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -122,6 +126,8 @@ pub struct StateView {
     /// Its totals exclude the buffered writes.
     standing: Standing,
     totals: OnceLock<Totals>,
+    /// They exclude the buffered writes too.
+    sizes: Arc<Sizes>,
     membership: Option<(LogPosition, Bytes)>,
     seq: u64,
     cache: Arc<ValueCache>,
@@ -129,11 +135,12 @@ pub struct StateView {
 }
 
 impl StateView {
-    /// The newest committed state of `open`.
+    /// The newest committed state of `open`. Without its `sizes`, the saved ones are loaded.
     pub(crate) fn newest(
         open: &Arc<OpenFile>,
         cache: &Arc<ValueCache>,
         registry: &Arc<Registry>,
+        sizes: Option<Arc<Sizes>>,
     ) -> Result<Self, redb::Error> {
         let txn = open.db.begin_read()?;
         let own = txn.open_table(OWN)?;
@@ -152,7 +159,12 @@ impl StateView {
             }
             None => None,
         };
+        let sizes = match sizes {
+            Some(sizes) => sizes,
+            None => Arc::new(Sizes::load(&txn, standing.totals.checksum)?),
+        };
         Ok(Self {
+            sizes,
             stored: Arc::new(Stored::open(&txn, open)?),
             buffered: Layers::default(),
             filter: Filter::default(),
@@ -183,6 +195,7 @@ impl StateView {
             filter,
             standing: standing.clone(),
             totals: OnceLock::new(),
+            sizes: self.sizes.clone(),
             membership: membership.or_else(|| self.membership.clone()),
             seq: seq_of(standing.applied),
             cache: self.cache.clone(),

@@ -10,6 +10,7 @@ mod image;
 mod journal;
 mod log;
 mod power_cut;
+mod sizes;
 mod state;
 mod threads;
 mod write_buffer;

@@ -156,6 +156,16 @@ impl Node {
         self.ok(&format!("call {name} {args} --partition {partition}"))["result"].take()
     }
 
+    /// The partition list, without the figures that change as time passes.
+    pub fn list_without_rates(&self) -> Value {
+        let mut list = self.ok("partition list");
+        for row in list["partitions"].as_array_mut().unwrap() {
+            row["usage"]["callsPerSecond"].take();
+            row["usage"]["cpuCores"].take();
+        }
+        list
+    }
+
     pub fn total(&self, partition: &str, list: &str) -> Value {
         self.ok(&format!(
             "query total {} --partition {partition}",

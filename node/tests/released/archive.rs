@@ -1,16 +1,21 @@
 //! An archive written by 26cf4d7 restores, and only its own cluster continues it.
 
-use std::{path::Path, process::Command, time::Duration};
+use std::{
+    collections::BTreeMap, ops::Bound::Unbounded, path::Path, process::Command, sync::Arc,
+    time::Duration,
+};
 
 use flower_api::{
     ClusterId, GroupId,
     admin::{Bootstrap, path},
     backup::{BackupStatus, Store},
 };
+use flower_engine::{Direction, Space, View};
 use flower_server::{
     config::{BackupSettings, ServeSettings},
     users::tokens::Tokens,
 };
+use flower_store::{RealDisk, State};
 use serde_json::{Value, json};
 
 use super::{
@@ -68,6 +73,66 @@ fn a_released_archive_restores() {
         ]);
         assert_eq!(got["result"], query["result"], "{name} in {partition}");
     }
+}
+
+#[test]
+fn the_partitions_of_a_released_data_directory_are_measured_and_limited() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("node");
+    std::fs::rename(unpack("data").path(), &data).unwrap();
+    let mut node = common::Node::start(dir.path(), "node", &[]);
+    node.report("it is ready", |report| report.ready);
+    let listed = common::eventually("the partitions are measured", || {
+        let list = node.ok("partition list");
+        let rows = list["partitions"].as_array().unwrap().iter();
+        rows.map(|row| {
+            Some((
+                row["name"].as_str()?.into(),
+                row["usage"]["storedBytes"].as_u64()?,
+            ))
+        })
+        .collect::<Option<BTreeMap<String, u64>>>()
+    });
+    assert_eq!(node.stop(), Some(0));
+    assert_eq!(listed, sizes(&data));
+    let format = || {
+        let identity = std::fs::read(data.join("identity.json")).unwrap();
+        serde_json::from_slice::<Value>(&identity).unwrap()["format"].take()
+    };
+    assert_eq!(format(), 4, "an upgrade alone keeps feature level 3");
+
+    node.restart(&[]);
+    node.report("it is ready", |report| report.ready);
+    let (name, bytes) = listed.iter().find(|(name, _)| *name != "_").unwrap();
+    common::eventually("it is measured again", || {
+        let set = node.ok(&format!("partition quota {name} --stored-bytes {bytes}"));
+        (set["usage"]["storedBytes"] == *bytes).then_some(())
+    });
+    let sale = json!({ "receipt": "new", "shop": "new", "cents": 1 });
+    node.fails(
+        &format!("call sell {sale} --partition {name}"),
+        "storage-quota-exceeded",
+    );
+    assert_eq!(format(), 5);
+}
+
+/// The stored bytes of each partition in a data directory, by reading all of its records.
+fn sizes(dir: &Path) -> BTreeMap<String, u64> {
+    let disk = Arc::new(RealDisk::open(dir).unwrap());
+    let (state, _) = State::open(disk, 1 << 20, 0).unwrap();
+    let mut sizes = BTreeMap::new();
+    for space in [Space::Data, Space::Index, Space::Readers, Space::Cells] {
+        let add = &mut |key: &[u8], value: &[u8]| {
+            let name = String::from_utf8_lossy(key.split(|byte| *byte == 0).next().unwrap());
+            *sizes.entry(name.into_owned()).or_default() += (key.len() + value.len()) as u64;
+            true
+        };
+        let scanned = state
+            .view()
+            .scan(space, Unbounded, Unbounded, Direction::Forward, add);
+        scanned.unwrap();
+    }
+    sizes
 }
 
 fn backing_up_to(archive: &Path) -> ServeSettings {

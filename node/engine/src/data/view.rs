@@ -164,7 +164,7 @@ impl Patch {
     }
 
     /// The writes of a key range.
-    fn range(&self, space: Space, from: Bound<&[u8]>, to: Bound<&[u8]>) -> &[Write] {
+    pub(crate) fn range(&self, space: Space, from: Bound<&[u8]>, to: Bound<&[u8]>) -> &[Write] {
         let writes = &self.writes;
         let start = writes.partition_point(|w| {
             w.space < space || w.space == space && !within(&w.key, from, Bound::Unbounded)

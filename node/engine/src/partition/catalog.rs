@@ -279,7 +279,10 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ViewError> {
     value.ok_or_else(|| ViewError("a record of the partition catalog is corrupt".into()))
 }
 
-fn read<T: DeserializeOwned>(view: &dyn View, key: &[u8]) -> Result<Option<T>, ViewError> {
+pub(super) fn read<T: DeserializeOwned>(
+    view: &dyn View,
+    key: &[u8],
+) -> Result<Option<T>, ViewError> {
     view.get(Space::Meta, key)?
         .map(|bytes| decode(&bytes))
         .transpose()

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     Records,
     catalog::{self, Config, Reservation},
+    quota,
 };
 use crate::{
     CallError, PatchBuilder, Space, View, ViewError,
@@ -43,6 +44,10 @@ pub enum Command {
     Enroll(GroupId, Option<String>),
     /// Move the commit timestamps back to the leader's clock.
     ResetClock,
+    /// Replace a partition's quota.
+    SetQuota(Partition, quota::Record),
+    /// Reach the feature level of quotas, before one arrives in a move. It writes nothing itself.
+    EnableQuotas,
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -105,6 +110,7 @@ impl Command {
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::Identify | Self::ResetClock => FeatureLevel::BASE,
+            Self::SetQuota(..) | Self::EnableQuotas => FeatureLevel::QUOTAS,
             _ => FeatureLevel::PARTITIONS,
         }
     }
@@ -167,6 +173,11 @@ pub fn execute(
                 "partition '_' cannot be created, deleted or moved".into(),
             ));
         }
+        Command::SetQuota(partition, _) if partition.is_root() => {
+            return Err(conflict("partition '_' cannot have a quota".into()));
+        }
+        Command::SetQuota(partition, record) => step.set_quota(partition, *record)?,
+        Command::EnableQuotas => {}
         Command::SetGroups(cluster, groups) => step.set_groups(cluster, groups)?,
         Command::RollOut { again } => step.roll_out(step.config()?, *again)?,
         Command::Reserve(partition, reservation) => step.reserve(partition, reservation)?,

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{catalog::List, command::Step, owner_of};
+use super::{catalog::List, command::Step, owner_of, quota};
 use crate::{
     Direction, Space, View, ViewError, Write, data::partition::Partition, deploy::layout,
     txn::receipt,
@@ -102,6 +102,12 @@ impl Records {
     /// Whether the batch has no records.
     pub fn is_empty(&self) -> bool {
         self.writes.is_empty()
+    }
+
+    /// Whether the batch stores the partition's quota.
+    pub fn has_quota(&self) -> bool {
+        let mut stored = self.writes.iter().filter(|write| write.value.is_some());
+        stored.any(|write| write.space == Space::Meta && write.key == quota::KEY)
     }
 
     fn is_full(&self) -> bool {

@@ -1,10 +1,12 @@
-//! Creating, deleting, moving and listing partitions. Any node can do these.
+//! Creating, deleting, moving and listing partitions, and setting their quotas. Any node can do these.
 
 use std::time::Duration;
 
 use flower_api::{
     GroupId, PartitionId, Revision,
-    partitions::{Create, Delete, Move, PartitionInfo, PartitionList, Placement, code},
+    partitions::{
+        Create, Delete, Move, Placement, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, code,
+    },
     wire::{self, Problem},
 };
 use flower_engine::partition::{
@@ -18,6 +20,7 @@ use super::{
     locate::{Inspection, SURVEY, Survey},
     rpc::{Request, conflict},
     status::Page,
+    usage::Loads,
 };
 use crate::{env::Mono, group::Group, net::problem::malformed};
 
@@ -199,6 +202,54 @@ impl Placements<'_> {
         problem
     }
 
+    /// Waits out the pause of a move.
+    pub(crate) async fn set_quota(&self, call: SetQuota, deadline: Mono) -> Result<QuotaSet> {
+        let (partition, quota) = (Partition::new(&call.name).map_err(malformed)?, call.quota());
+        if partition.is_root() {
+            return Err(malformed(
+                "the default partition '_' cannot have a quota; use a named partition",
+            ));
+        }
+        quota.check().map_err(malformed)?;
+        let until = deadline.min(self.group.now() + MOVE_WAIT);
+        loop {
+            match self.replace_quota(&partition, quota, deadline).await {
+                Err(problem) if problem.code == code::MOVING && self.group.now() + POLL < until => {
+                    self.group.env.sleep(POLL).await;
+                }
+                changed => {
+                    return Ok(QuotaSet {
+                        name: PartitionId(call.name),
+                        changed: changed?,
+                    });
+                }
+            }
+        }
+    }
+
+    /// Returns whether the partition had another quota.
+    async fn replace_quota(
+        &self,
+        partition: &Partition,
+        quota: Quota,
+        deadline: Mono,
+    ) -> Result<bool> {
+        let inspect = Request::Inspect(partition.clone());
+        let survey = self.cluster.survey(&inspect, deadline).await?;
+        let (group, tenancy) = survey.holder(partition)?;
+        if !tenancy.state.serves() {
+            return Err(partition.moving());
+        }
+        let mut responses = survey.responses.iter();
+        if responses.any(|(from, found)| *from == group && found.quota == quota) {
+            return Ok(false);
+        }
+        let command = Command::SetQuota(partition.clone(), quota.into());
+        self.cluster.run_in(group, command, deadline).await?;
+        info!(%partition, ?quota, "quota set");
+        Ok(true)
+    }
+
     fn check_group(&self, group: GroupId) -> Result<()> {
         let all = self.cluster.all_groups()?;
         let names: Vec<_> = all.iter().map(ToString::to_string).collect();
@@ -211,10 +262,10 @@ impl Placements<'_> {
         }
     }
 
-    pub(crate) async fn list(&self) -> Result<PartitionList> {
+    pub(crate) async fn list(&self) -> Result<TenantList> {
         let groups = self.cluster.all_groups()?;
         let responses = join_all(groups.iter().map(|group| self.list_group(*group))).await;
-        let mut list = PartitionList::default();
+        let mut list = TenantList::default();
         for (group, response) in groups.into_iter().zip(responses) {
             match response {
                 Ok(partitions) => list.partitions.extend(partitions),
@@ -222,12 +273,17 @@ impl Placements<'_> {
             }
         }
         list.partitions
-            .sort_by_cached_key(|one| (one.name.0 != PartitionId::ROOT, one.name.clone()));
+            .sort_by_cached_key(|TenantInfo { partition, .. }| {
+                (
+                    partition.name.0 != PartitionId::ROOT,
+                    partition.name.clone(),
+                )
+            });
         Ok(list)
     }
 
-    async fn list_group(&self, group: GroupId) -> Result<Vec<PartitionInfo>> {
-        let (mut all, mut next) = (Vec::new(), Some(String::new()));
+    async fn list_group(&self, group: GroupId) -> Result<Vec<TenantInfo>> {
+        let (mut all, mut next) = (Vec::<TenantInfo>::new(), Some(String::new()));
         while let Some(after) = next {
             let page: Page = self
                 .cluster
@@ -235,6 +291,19 @@ impl Placements<'_> {
                 .await?;
             all.extend(page.0);
             next = page.1;
+        }
+        // A group that runs an older release has none.
+        let deadline = self.group.now() + SURVEY;
+        let loads = self.cluster.ask(group, &Request::GroupLoads, deadline);
+        let loads: Loads = loads.await.unwrap_or_default();
+        for tenant in &mut all {
+            if let Some((usage, load)) = tenant
+                .usage
+                .as_mut()
+                .zip(loads.get(&tenant.partition.name.0))
+            {
+                load.add_to(usage);
+            }
         }
         Ok(all)
     }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use flower_api::{GroupId, wire::Problem};
+use flower_api::{GroupId, partitions::Quota, wire::Problem};
 use flower_engine::{
     View,
     partition::{
         Partition,
         catalog::{self, List, Reservation, State, Tenancy},
+        quota,
     },
 };
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -26,6 +27,9 @@ pub(super) struct Inspection {
     pub reservation: Option<Reservation>,
     /// The number of partitions in the group.
     pub partitions: u64,
+    /// Older releases omit it.
+    #[serde(default)]
+    pub quota: Quota,
 }
 
 /// The responses of all groups.
@@ -133,6 +137,7 @@ impl Coordinator {
             tenancy: self.group.stored(partition.tenancy(view))?,
             reservation: self.group.stored(List::Reservations.get(view, partition))?,
             partitions: self.group.stored(catalog::count(view))?,
+            quota: self.group.stored(quota::of(view, partition.name()))?,
         })
     }
 

@@ -179,6 +179,13 @@ impl Move<'_> {
     }
 
     async fn send(&mut self, batch: Records) -> Result<()> {
+        if batch.has_quota() {
+            // An older release would store the quota and ignore it.
+            let enable = Command::EnableQuotas;
+            self.cluster
+                .run_in(self.to, enable, self.deadline())
+                .await?;
+        }
         self.at_destination(self.epoch, Change::Receive(self.batches, batch))
             .await?;
         self.batches += 1;

@@ -133,6 +133,7 @@ impl Registrar<'_> {
                         tenancy: Some(tenancy),
                         reservation: None,
                         partitions: 0,
+                        quota: Default::default(),
                     };
                     let survey = surveys.entry(partition).or_default();
                     survey.responses.push((*group, found));

@@ -58,6 +58,10 @@ pub(super) enum Request {
     Tenancies(String),
     /// A dry run of a deployment in the group's partitions.
     Validate(Validate),
+    /// The load of the partitions on all members of the group.
+    GroupLoads,
+    /// The load of the partitions on the receiving node.
+    OwnLoads,
 }
 
 impl Request {
@@ -66,7 +70,7 @@ impl Request {
     fn needs_registration(&self) -> bool {
         match self {
             Self::Inspect(_) | Self::Locate(_) | Self::List(_) | Self::Validate(_) => true,
-            Self::Status | Self::Tenancies(_) => false,
+            Self::Status | Self::Tenancies(_) | Self::GroupLoads | Self::OwnLoads => false,
             Self::Run(command) => matches!(
                 **command,
                 Command::Change(
@@ -123,10 +127,7 @@ impl Coordinator {
         request: &Request,
         deadline: Mono,
     ) -> Result<Value> {
-        let recipient: Recipient = (self.group.consensus.me().cluster(), group);
-        let body: Bytes = postcard::to_stdvec(&(recipient, request))
-            .unwrap_or_default()
-            .into();
+        let body = self.encode(group, request);
         let mut token = 0;
         let mut cause = None;
         loop {
@@ -160,6 +161,12 @@ impl Coordinator {
         }
     }
 
+    pub(super) fn encode(&self, group: GroupId, request: &Request) -> Bytes {
+        let recipient: Recipient = (self.group.consensus.me().cluster(), group);
+        let body = postcard::to_stdvec(&(recipient, request));
+        body.unwrap_or_default().into()
+    }
+
     fn authorization(&self, token: usize) -> Option<HeaderValue> {
         let token = self.groups.tokens.get()?.admin_token(token)?;
         let mut value = HeaderValue::try_from(format!("Bearer {token}")).ok()?;
@@ -177,24 +184,35 @@ impl Coordinator {
     ) -> Result<Value> {
         for _ in 0..self.groups.contact(group, addresses)?.nodes {
             let contact = self.groups.contact(group, addresses)?;
-            let address = &contact.address.admin;
-            let mut request = http::Request::post(format!("http://{address}{PATH}"));
-            if let Some(authorization) = &origin.authorization {
-                request = request.header(AUTHORIZATION, authorization);
-            }
-            let request = request.body(Full::new(body.clone())).unwrap_or_default();
-            let response = self.groups.forwarder.send(request, origin.deadline).await;
-            let silent = || {
-                let detail = format!("no valid response from {address}");
-                Box::new(Problem::new(504, wire::code::TIMEOUT, "Timeout", detail))
-            };
-            if !response
-                .as_ref()
-                .is_ok_and(|response| response.status.is_success())
-            {
+            let response = self.post(&contact.address.admin, body, origin).await;
+            if !matches!(response, Some(Ok(_))) {
                 self.groups.avoid(&contact);
             }
-            return match response {
+            if let Some(response) = response {
+                return response;
+            }
+        }
+        Err(unavailable(group, "none of its nodes accepts connections"))
+    }
+
+    /// One attempt on one node; `None` if the request was not sent.
+    pub(super) async fn post(
+        &self,
+        address: &str,
+        body: &Bytes,
+        origin: &Origin,
+    ) -> Option<Result<Value>> {
+        let mut request = http::Request::post(format!("http://{address}{PATH}"));
+        if let Some(authorization) = &origin.authorization {
+            request = request.header(AUTHORIZATION, authorization);
+        }
+        let request = request.body(Full::new(body.clone())).unwrap_or_default();
+        let silent = || {
+            let detail = format!("no valid response from {address}");
+            Box::new(Problem::new(504, wire::code::TIMEOUT, "Timeout", detail))
+        };
+        Some(
+            match self.groups.forwarder.send(request, origin.deadline).await {
                 Ok(response) if response.status.is_success() => {
                     serde_json::from_slice(&response.body).map_err(|_| silent())
                 }
@@ -202,10 +220,9 @@ impl Coordinator {
                     Err(serde_json::from_slice(&response.body).unwrap_or_else(|_| silent()))
                 }
                 Err(NoAnswer::Broken) => Err(silent()),
-                Err(NoAnswer::NotSent) => continue,
-            };
-        }
-        Err(unavailable(group, "none of its nodes accepts connections"))
+                Err(NoAnswer::NotSent) => return None,
+            },
+        )
     }
 
     /// Serves a request from another node.
@@ -258,6 +275,8 @@ impl Coordinator {
                 ))?)
             }
             Request::Validate(call) => json!(self.validator.validate(call, origin.deadline).await?),
+            Request::GroupLoads => json!(self.group_loads(origin).await),
+            Request::OwnLoads => json!(self.own_loads()),
             Request::Run(command) => {
                 let above = self.group.settings.admin_above_peer;
                 match self

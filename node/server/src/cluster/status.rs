@@ -2,7 +2,7 @@
 
 use flower_api::{
     GroupId, PartitionId,
-    partitions::{PartitionInfo, PartitionState, Partitioning},
+    partitions::{PartitionInfo, PartitionState, Partitioning, TenantInfo, Usage},
 };
 use flower_engine::{
     Space, View, ViewError, deploy,
@@ -10,8 +10,10 @@ use flower_engine::{
     partition::{
         Partition,
         catalog::{self, Config, List, State, Tenancy},
+        quota,
     },
 };
+use flower_store::StateView;
 use serde::{Deserialize, Serialize};
 
 use super::{Coordinator, Result};
@@ -20,7 +22,7 @@ use crate::group::builds;
 const LIST_PAGE: usize = 500;
 
 /// Partitions, and the name to continue after.
-pub(super) type Page = (Vec<PartitionInfo>, Option<String>);
+pub(super) type Page = (Vec<TenantInfo>, Option<String>);
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct GroupStatus {
@@ -88,7 +90,7 @@ impl Coordinator {
         Ok(hex::encode(id.unwrap_or_default()))
     }
 
-    pub(super) fn list_page(&self, view: &dyn View, after: &str) -> Result<Page> {
+    pub(super) fn list_page(&self, view: &StateView, after: &str) -> Result<Page> {
         let tenancies = self
             .group
             .stored(List::Tenancies.page::<Tenancy>(view, after, LIST_PAGE))?;
@@ -111,12 +113,13 @@ impl Coordinator {
     }
 }
 
+/// A partition's row. Its usage has only the stored bytes.
 fn describe(
-    view: &dyn View,
+    view: &StateView,
     group: GroupId,
     partition: Partition,
     state: &State,
-) -> std::result::Result<Option<PartitionInfo>, ViewError> {
+) -> std::result::Result<Option<TenantInfo>, ViewError> {
     let state = match state {
         State::Active(_) => PartitionState::Active,
         State::Outgoing(_) => PartitionState::Outgoing,
@@ -125,14 +128,24 @@ fn describe(
         _ if List::Unpurged.get::<()>(view, &partition)?.is_some() => PartitionState::Removing,
         State::Elsewhere | State::Deleted => return Ok(None),
     };
+    let quota = quota::of(view, partition.name())?;
+    let usage = Usage {
+        stored_bytes: view.bytes_of(&partition, &[])?,
+        ..Usage::default()
+    };
     let view = partition.within(view);
     let (build, failed_build) = builds(&view)?;
-    Ok(Some(PartitionInfo {
+    let partition = PartitionInfo {
         name: PartitionId(partition.into()),
         group,
         state,
         deployment: deploy::active(&view)?.map(|(hash, ..)| hash),
         build,
         failed_build,
+    };
+    Ok(Some(TenantInfo {
+        partition,
+        quota: Some(quota).filter(|quota| !quota.is_unlimited()),
+        usage: Some(usage),
     }))
 }

@@ -3,6 +3,7 @@
 mod checkpoints;
 pub(super) mod hang;
 pub(super) mod log;
+mod measure;
 pub mod recent;
 pub(crate) mod space;
 pub(super) mod state;

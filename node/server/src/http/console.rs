@@ -57,6 +57,7 @@ const FILES: &[(&str, &str)] = embed![
     "views/functions.js",
     "views/jobs.js",
     "views/overview.js",
+    "views/partitions.js",
     "views/tables.js",
     "widgets.js",
 ];

@@ -33,6 +33,7 @@ pub(super) fn routes() -> Router<Front> {
         .route(path::PARTITIONS, get(list).post(create))
         .route(path::DELETE, post(delete))
         .route(path::MOVE, post(relocate))
+        .route(path::QUOTA, post(set_quota))
         .route(path::GROUPS, get(groups))
         .route(rpc::PATH, post(internal))
 }
@@ -131,6 +132,15 @@ async fn relocate(State(front): State<Front>, request: Request) -> Response {
         let call = body::json(&bytes)?;
         let node = front.node()?;
         node.cluster.placements().relocate(call, deadline).await
+    })
+    .await
+}
+
+async fn set_quota(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let call = body::json(&bytes)?;
+        let node = front.node()?;
+        node.cluster.placements().set_quota(call, deadline).await
     })
     .await
 }

@@ -49,7 +49,9 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     if let ReadClass::Session { min } = &mut class {
         *min = call.session_floor(&node, *min);
     }
-    let key = Key::new(&call.partition, &name, args).for_caller(call.identity.caller());
+    let caller = call.identity.caller();
+    node.group.gate().call(call.partition.name(), &caller)?;
+    let key = Key::new(&call.partition, &name, args).for_caller(caller);
     let answer = match node.group.reader.cached(&call.partition, &key, class) {
         Some(answer) => answer,
         None => {

@@ -26,7 +26,7 @@ use super::{
 use crate::partition::read::{
     query::canonical,
     shared::{hub::Ask, key::Key},
-    watch::{self, Wanted},
+    watch::{self, Allowed, Wanted},
 };
 
 /// The maximum length of a query's id within a watch.
@@ -59,6 +59,12 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
         return Err(denial);
     }
     let caller = call.identity.caller();
+    // Before the node's own rate limit, which a tenant above its quota must not use up.
+    let slot = node.group.gate().watch(&call.partition, &caller)?;
+    let allowed: Allowed = Arc::new(move || {
+        let _held = &slot;
+        allowed()
+    });
     if let Err(wait) = node.watches.admit_caller(&caller) {
         return Ok(too_many(wait, &call.id));
     }
@@ -121,6 +127,9 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
     )?;
     if opener.is_none() {
         return Err(Box::new(watch::gone()));
+    }
+    if !add.is_empty() {
+        node.group.gate().call(call.partition.name(), &caller)?;
     }
     let remove: Vec<Arc<str>> = change.remove.iter().map(|id| id.as_str().into()).collect();
     let queries = node.watches.change(id, &remove, &add)?;

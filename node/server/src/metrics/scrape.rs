@@ -8,15 +8,16 @@ use prometheus::proto::{self, MetricFamily, MetricType};
 use super::{
     observed::{Clocks, Observed},
     table::{self, Kind},
+    tenants::Tenants,
 };
 
 /// Families by name.
 #[derive(Default)]
-struct Scrape(BTreeMap<&'static str, MetricFamily>);
+pub(super) struct Scrape(BTreeMap<&'static str, MetricFamily>);
 
 impl Scrape {
     /// Sets one value; `labels` in the order of the table.
-    fn set(&mut self, name: &'static str, labels: &[&str], value: f64) {
+    pub fn set(&mut self, name: &'static str, labels: &[&str], value: f64) {
         let row = table::find(name);
         assert_eq!(row.labels.len(), labels.len(), "labels of {name}");
         let family = self.0.entry(name).or_insert_with(|| {
@@ -69,7 +70,12 @@ impl Scrape {
 }
 
 /// All families with a known value.
-pub(super) fn gather(report: &Report, observed: &Observed, clocks: Clocks) -> Vec<MetricFamily> {
+pub(super) fn gather(
+    report: &Report,
+    observed: &Observed,
+    clocks: Clocks,
+    tenants: &Tenants,
+) -> Vec<MetricFamily> {
     let mut scrape = Scrape::default();
     raft(&mut scrape, report);
     backup(&mut scrape, report);
@@ -78,6 +84,7 @@ pub(super) fn gather(report: &Report, observed: &Observed, clocks: Clocks) -> Ve
     stored(&mut scrape, report, observed);
     capacity(&mut scrape, report);
     jobs(&mut scrape, observed);
+    tenants.gather(&mut scrape);
     scrape.known("flower_proxied_requests_total", observed.proxied_requests);
     if let Some(counts) = &report.partitioning {
         scrape.number("flower_partitions", counts.partitions);

@@ -389,6 +389,41 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Named partitions that rejected the application and run an earlier version.",
     ),
+    gauge(
+        "flower_partition_stored_bytes",
+        &["partition"],
+        "Bytes of a partition's rows, index entries and derived values, as of the last commit.",
+    ),
+    gauge(
+        "flower_partition_cpu_cores",
+        &["partition"],
+        "Seconds of worker time per second that a partition used on this node in the last minute.",
+    ),
+    gauge(
+        "flower_partition_calls_per_second",
+        &["partition"],
+        "Calls of a partition that this node admitted in the last minute. Mutations count on the leader.",
+    ),
+    gauge(
+        "flower_partition_watches",
+        &["partition"],
+        "Open watches of a partition on this node.",
+    ),
+    gauge(
+        "flower_partition_quota_used_ratio",
+        &["partition", "quota"],
+        "A partition's usage divided by its quota: storage, calls or watches. 0 without that quota.",
+    ),
+    gauge(
+        "flower_partition_refusals_per_second",
+        &["partition", "quota"],
+        "Requests and timer runs of a partition that a quota refused in the last minute.",
+    ),
+    counter(
+        "flower_quota_refusals_total",
+        &["quota"],
+        "Requests and timer runs that a quota refused, in all partitions.",
+    ),
     counter(
         "flower_proxied_requests_total",
         &[],

@@ -185,7 +185,15 @@ fn full() -> String {
         skew_ms: Some(2),
         commit_lead_ms: Some(0),
     };
-    metrics.exposition_with(&report(), &observed(), clocks)
+    let tenants = Tenants {
+        samples: vec![TenantSample {
+            name: "_".into(),
+            stored_bytes: Some(1),
+            ..TenantSample::default()
+        }],
+        refusals: [0; 3],
+    };
+    metrics.exposition_with(&report(), &observed(), clocks, &tenants)
 }
 
 #[test]

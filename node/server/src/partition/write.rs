@@ -8,6 +8,7 @@ pub(crate) mod backfill;
 mod driver;
 pub mod prepare;
 mod proposer;
+mod quota;
 pub(crate) mod relay;
 pub mod route;
 pub(crate) mod scheduler;
@@ -25,6 +26,7 @@ use flower_engine::{
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 
+use super::quota::Gate;
 use crate::{
     config::WriteOptions,
     consensus::Consensus,
@@ -56,6 +58,7 @@ pub struct Writer(Arc<Shared>);
 
 struct Shared {
     tasks: Tasks,
+    gate: Gate,
     /// `None` once the node has stopped or failed.
     driver: Mutex<Option<Driver>>,
 }
@@ -73,6 +76,11 @@ impl Writer {
         let tasks = parts.env.tasks.clone();
         let writer = Self(Arc::new(Shared {
             tasks: tasks.clone(),
+            gate: Gate {
+                tasks: tasks.clone(),
+                consensus: parts.consensus.clone(),
+                meters: parts.workers.meters().clone(),
+            },
             driver: Mutex::default(),
         }));
         let (proposals, to_propose) = mpsc::unbounded_channel();
@@ -99,11 +107,21 @@ impl Writer {
         permit: MemoryPermit,
         deadline: Mono,
     ) -> Result<Reply, Refusal> {
+        // Every mutation arrives here, so its rate is limited for the group as a whole.
+        if let Command::Mutate(call) = &work {
+            let admitted = self.0.gate.call(&call.scope.partition, &call.caller);
+            admitted.map_err(Refusal::Problem)?;
+        }
         let (answer, answered) = oneshot::channel();
         if !self.drive(|driver| driver.submit(work, permit, deadline, answer)) {
             return Err(Refusal::NotLeading);
         }
         answered.await.unwrap_or(Err(Refusal::Unknown))
+    }
+
+    /// The quotas on calls and watches, which mutations share with reads.
+    pub(crate) fn gate(&self) -> &Gate {
+        &self.0.gate
     }
 
     /// Makes every claim of a queue message fail from now on.

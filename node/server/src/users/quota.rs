@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use quick_cache::sync::Cache;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::{config::UserSettings, partition::read::watch::admission::Admission};
+use crate::{config::UserSettings, net::admission::Admission};
 
 /// Beyond this many callers, the least active start over with a full quota.
 const TRACKED: usize = 10_000;

@@ -12,20 +12,22 @@ type Bytes = &'static [u8];
 /// A gap with fewer new keys than this does not repay the cost of a cursor.
 const MIN_BULK: usize = 4;
 
-/// Applies the sorted, distinct writes of one space and updates `totals`.
+/// Applies the sorted, distinct writes of one space and updates `totals`. `resized` is told by how
+/// many bytes each record has grown.
 pub(crate) fn write_run(
     txn: &WriteTransaction,
     mut run: &[&Write],
     totals: &mut Totals,
+    resized: &mut impl FnMut(&Write, i64),
 ) -> Result<(), redb::Error> {
     let mut table = txn.open_table(tables::of_space(run[0].space))?;
     // New keys since the last attempt. Attempts back off while the keys are scattered.
     let (mut inserted, mut patience) = (0, 1);
     while let Some((write, rest)) = run.split_first() {
         run = rest;
-        inserted += usize::from(write_one(&mut table, write, totals)?);
+        inserted += usize::from(write_one(&mut table, write, totals, resized)?);
         if inserted >= patience && run.len() >= MIN_BULK {
-            let filled = fill_gap(&mut table, run, totals)?;
+            let filled = fill_gap(&mut table, run, totals, resized)?;
             run = &run[filled..];
             (inserted, patience) = (0, if filled == 0 { 2 * patience } else { 1 });
         }
@@ -36,8 +38,9 @@ pub(crate) fn write_run(
 /// Returns whether the key is new.
 fn write_one(
     table: &mut Table<Bytes, Bytes>,
-    Write { space, key, value }: &Write,
+    write @ Write { space, key, value }: &Write,
     totals: &mut Totals,
+    resized: &mut impl FnMut(&Write, i64),
 ) -> Result<bool, redb::Error> {
     let before = match value {
         Some(value) => {
@@ -49,6 +52,9 @@ fn write_one(
     if let Some(before) = &before {
         totals.subtract(*space, key, before.value());
     }
+    let size = |value: Option<&[u8]>| value.map_or(0, |value| (key.len() + value.len()) as i64);
+    let old = before.as_ref().map(|before| before.value());
+    resized(write, size(value.as_deref()) - size(old));
     Ok(value.is_some() && before.is_none())
 }
 
@@ -57,6 +63,7 @@ fn fill_gap(
     table: &mut Table<Bytes, Bytes>,
     run: &[&Write],
     totals: &mut Totals,
+    resized: &mut impl FnMut(&Write, i64),
 ) -> Result<usize, redb::Error> {
     let mut cursor = table.lower_bound_mut(Bound::Included(&run[0].key[..]))?;
     let fitting = match cursor.peek_next()? {
@@ -64,9 +71,10 @@ fn fill_gap(
         None => run.len(),
     };
     let filled = if fitting < MIN_BULK { 0 } else { fitting };
-    for Write { space, key, value } in &run[..filled] {
+    for write @ Write { space, key, value } in &run[..filled] {
         if let Some(value) = value {
             totals.add(*space, key, value);
+            resized(write, (key.len() + value.len()) as i64);
             cursor.insert_before(&key[..], &value[..])?;
         }
     }

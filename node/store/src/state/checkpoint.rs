@@ -12,6 +12,7 @@ use crate::{
     log::Flushed,
     record::LogPosition,
     sabotage::{Break, is_broken},
+    sizes::Sizes,
 };
 
 /// Checkpoints between two measurements of a small file.
@@ -23,6 +24,8 @@ pub struct Checkpoint {
     open: Arc<OpenFile>,
     position: LogPosition,
     measure: bool,
+    sizes: Arc<Sizes>,
+    checksum: u128,
     _in_progress: Arc<()>,
 }
 
@@ -33,7 +36,7 @@ impl Checkpoint {
     /// Writes and syncs the file.
     #[must_use]
     pub fn write(self) -> CheckpointResult {
-        let written = commit_durably(&self.open);
+        let written = commit_durably(&self.open, &self.sizes, self.checksum);
         let measured = written.map(|()| self.measure.then(|| Usage::measure(&self.open)).flatten());
         CheckpointResult(self, measured)
     }
@@ -80,6 +83,8 @@ impl State {
             open: self.open.clone(),
             position,
             measure: self.checkpoints.is_multiple_of(MEASURED_EVERY) && small(),
+            sizes: self.view().sizes().clone(),
+            checksum: self.standing.totals.checksum,
             _in_progress: self.checkpointing.clone(),
         }))
     }

@@ -11,6 +11,7 @@ use crate::{
     backend::OpenFile,
     error::Fatal,
     record::{LogPosition, last_writes},
+    sizes::{Changes, Sizes},
     view::{StateView, Totals},
 };
 
@@ -36,7 +37,7 @@ pub struct Commit {
 }
 
 /// The argument of [`State::finish_commit`].
-pub struct CommitResult(Result<Totals, redb::Error>);
+pub struct CommitResult(Result<(Totals, Arc<Sizes>), redb::Error>);
 
 impl Commit {
     /// Writes the buffered entries to redb, without syncing.
@@ -45,19 +46,25 @@ impl Commit {
         CommitResult(self.try_write())
     }
 
-    fn try_write(&self) -> Result<Totals, redb::Error> {
+    fn try_write(&self) -> Result<(Totals, Arc<Sizes>), redb::Error> {
+        let (sizes, mut changes) = (self.view.sizes(), Changes::default());
         let mut standing = self.view.standing().clone();
         let mut txn = self.open.db.begin_write()?;
         txn.set_durability(Durability::None)?;
         for run in last_writes(self.view.buffered()).chunk_by(|a, b| a.space == b.space) {
-            write_run(&txn, run, &mut standing.totals)?;
+            let resized = &mut |write: &_, bytes| sizes.note(&mut changes, write, bytes);
+            write_run(&txn, run, &mut standing.totals, resized)?;
         }
         if let Some((position, bytes)) = &self.membership {
             put_membership(&txn, *position, bytes)?;
         }
         put_standing(&txn, &standing)?;
         txn.commit()?;
-        Ok(standing.totals)
+        let sizes = match changes.is_empty() {
+            true => sizes.clone(),
+            false => Arc::new(sizes.with(changes)),
+        };
+        Ok((standing.totals, sizes))
     }
 }
 
@@ -94,9 +101,10 @@ impl State {
         }
     }
 
-    fn publish(&mut self, CommitResult(totals): CommitResult, what: &str) -> Result<(), Fatal> {
-        self.standing.totals = totals.map_err(|e| self.fail(what, e))?;
-        let committed = self.committed_view(what)?;
+    fn publish(&mut self, CommitResult(result): CommitResult, what: &str) -> Result<(), Fatal> {
+        let (totals, sizes) = result.map_err(|e| self.fail(what, e))?;
+        self.standing.totals = totals;
+        let committed = self.committed_view(what, Some(sizes))?;
         let (patches, membership) = (self.buffer.patches.clone(), self.buffer.membership.clone());
         self.views
             .publish(committed.with_patches(patches, &self.standing, membership));

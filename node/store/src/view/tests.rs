@@ -36,7 +36,7 @@ fn damaged(seed: u64, key: &'static [u8], valid: &[Vec<u8>]) {
             txn.set_durability(Durability::None).unwrap();
             txn.open_table(OWN).unwrap().insert(key, bytes).unwrap();
             txn.commit().unwrap();
-            match StateView::newest(&open, &cache, &registry) {
+            match StateView::newest(&open, &cache, &registry, None) {
                 Ok(_) => Depth::Whole,
                 Err(redb::Error::Corrupted(why)) if why.contains("is damaged") => Depth::Header,
                 Err(other) => panic!("{other}"),

@@ -87,6 +87,8 @@ struct Shared {
     /// Bytes applied since the last checkpoint.
     dirty_bytes: AtomicU64,
     dirty: Notify,
+    /// Notified when a snapshot has been installed.
+    replaced: Notify,
     /// The last log index at startup. Entries up to it are replayed.
     replay_until: Option<u64>,
     replayed: AtomicU64,
@@ -130,6 +132,7 @@ impl StateStore {
             checkpointed: watch::Sender::new(Some(durable)),
             dirty_bytes: AtomicU64::new(0),
             dirty: Notify::new(),
+            replaced: Notify::new(),
             replay_until,
             replayed: AtomicU64::new(0),
             stats: Mutex::new(stats),
@@ -197,6 +200,24 @@ impl StateStore {
     /// Resolves some time after something was applied.
     pub(crate) async fn dirtied(&self) {
         self.0.dirty.notified().await;
+    }
+
+    /// Resolves some time after a snapshot was installed.
+    pub(crate) async fn replaced(&self) {
+        self.0.replaced.notified().await;
+    }
+
+    /// Measures a further part of the partitions' data between two commits, while entries go into
+    /// the write buffer. Returns the time that it took.
+    pub(crate) async fn measure(&self) -> io::Result<Duration> {
+        let committing = self.0.committing.clone().lock_owned().await;
+        let step = move |shared: &Shared| {
+            let (_committing, begun) = (committing, shared.env.clock.mono());
+            let measured = shared.views.newest().measure();
+            let finished = measured.map(|step| shared.state.lock().finish_measurement(step));
+            Ok(finished.map(|()| shared.env.clock.mono() - begun))
+        };
+        self.on_lane(step).await?.map_err(io::Error::other)
     }
 
     /// Log entries replayed since startup.
@@ -501,6 +522,7 @@ impl RaftStateMachine<Types> for StateStore {
                 made.position()
             )));
         }
+        self.0.replaced.notify_one();
         self.0.checkpointed.send_replace(Some(made));
         self.0.applied.send_replace(applied_at(&self.view()));
         Ok(())

@@ -36,7 +36,7 @@ const SNAPSHOT_LOG_GROWTH: u64 = 16;
 /// The approximate maximum number of steps in one purge.
 const PARTS: u64 = 16;
 
-/// Starts checkpointing and purging. The result limits purging to archived entries.
+/// Starts checkpointing, measuring and purging. The result limits purging to archived entries.
 pub(crate) fn start(
     env: &Env,
     raft: &Raft,
@@ -50,6 +50,8 @@ pub(crate) fn start(
     let checkpoints =
         super::checkpoints::run(env.clone(), state.clone(), space.clone(), settings.clone());
     env.tasks.spawn("checkpoints", checkpoints);
+    let measure = super::measure::run(env.clone(), state.clone());
+    env.tasks.spawn("partition sizes", measure);
     let purge = Purge {
         env: env.clone(),
         raft: raft.clone(),

@@ -53,9 +53,16 @@ pub(super) async fn metrics(State(front): State<Front>) -> Response {
             {
                 return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
             }
+            let tenants = match node.cluster.tenants().await {
+                Ok(tenants) => tenants,
+                Err(problem) => return text(StatusCode::INTERNAL_SERVER_ERROR, problem.detail),
+            };
             observed.apply_lag_seconds = *front.0.lag_seconds.lock();
             let mut response = text(StatusCode::OK, "");
-            let exposition = front.0.metrics.exposition_with(&report, &observed, clocks);
+            let exposition = front
+                .0
+                .metrics
+                .exposition_with(&report, &observed, clocks, &tenants);
             #[cfg(feature = "count-allocations")]
             let exposition = exposition + &crate::host::allocations::metric();
             *response.body_mut() = Body::from(exposition);

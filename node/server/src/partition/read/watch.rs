@@ -4,7 +4,6 @@
 //! `hub` wakes it after an invalidation and decides the contents of its updates. Each distinct
 //! query is evaluated once for all watches. `http::watch` has the routes.
 
-pub(crate) mod admission;
 mod frame;
 mod outbox;
 mod quotas;
@@ -36,6 +35,7 @@ use crate::{
     config::WatchLimits,
     consensus::Consensus,
     env::{Env, Fatal, Mono},
+    net::admission::Admission,
 };
 
 pub use super::shared::hub;
@@ -44,7 +44,6 @@ use super::{
     shared::hub::{Ask, Bounds, Number, Refused},
 };
 pub use crate::metrics::WatchStats;
-use admission::Admission;
 use outbox::Outbox;
 pub use outbox::Stream;
 use quotas::{Claim, Quotas};

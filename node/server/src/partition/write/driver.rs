@@ -20,7 +20,10 @@ use parking_lot::Mutex;
 use rand::RngCore;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use super::{Deferred, Writer, WriterParts, prepare, proposer::ToPropose, tracker::Tracker};
+use super::{
+    Deferred, Writer, WriterParts, prepare, proposer::ToPropose, quota::StorageCheck,
+    tracker::Tracker,
+};
 use crate::{
     consensus::Leadership,
     env::{Fatal, Mono},
@@ -234,12 +237,24 @@ impl Driver {
             .send(Deferred::Confirm(Box::pin(confirmation)));
     }
 
+    fn charge(&mut self, work: &Command, time: Duration) {
+        self.lane.charge(work, time);
+        // These are the group's own work.
+        if !matches!(
+            work,
+            Command::Partitions(_) | Command::Mark(_) | Command::Trim { .. }
+        ) {
+            self.parts.workers.meters().charge(work.partition(), time);
+        }
+    }
+
     /// Queues a command for a worker. The view must be taken now: a later one could contain
     /// writes newer than the overlay. Overlaying a patch that it already contains is harmless.
     fn prepare(&self, job: JobId, work: Arc<Command>, drawn: Drawn, mut overlay: Vec<Arc<Patch>>) {
         overlay.extend(self.held.clone());
-        let newest: Arc<dyn View> = self.parts.consensus.view();
+        let newest = self.parts.consensus.view();
         let (workers, writer) = (&self.parts.workers, self.writer.clone());
+        let storage = StorageCheck::of(&work, &newest, &overlay, workers.meters());
         let caller = self.lane.first_caller(job);
         let caller = caller.and_then(|ticket| self.waiting.get(&ticket));
         let clock = self.parts.env.clock.clone();
@@ -264,7 +279,11 @@ impl Driver {
                 true => newest,
                 false => Arc::new(Overlay::new(newest, overlay)),
             };
-            let done = prepare::prepare(isolates, view, &work, drawn, retention_ms, deadline);
+            let mut done =
+                prepare::prepare(isolates, view.clone(), &work, drawn, retention_ms, deadline);
+            if let Some(storage) = storage {
+                done = done.and_then(|outcome| storage.enforce(&*view, &work, outcome));
+            }
             if let Some(cost) = isolates.take_cost() {
                 metrics.propagation(&cost);
             }
@@ -284,7 +303,7 @@ impl Driver {
                         (Prepared::Refuse(problem), Some(Arc::default())),
                     ),
                 };
-                driver.lane.charge(&charged, time);
+                driver.charge(&charged, time);
                 driver.step(Event::Prepared {
                     job,
                     outcome,

@@ -30,7 +30,7 @@ impl Verified {
         let writes = last_writes(record.payload.patches());
         let txn = receiving.transaction().map_err(failed)?;
         for run in writes.chunk_by(|a, b| a.space == b.space) {
-            write_run(txn, run, &mut totals).map_err(failed)?;
+            write_run(txn, run, &mut totals, &mut |_, _| ()).map_err(failed)?;
         }
         receiving.totals = totals;
         if let Some(header) = &mut receiving.header {

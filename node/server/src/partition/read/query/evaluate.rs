@@ -169,6 +169,7 @@ impl Queries {
             queries.0.evaluations.fetch_add(1, Ordering::Relaxed);
             let (partition, name) = query.key.split();
             let env = &queries.0.env;
+            let started = env.clock.mono();
             let call = Call {
                 hash: &query.deployment,
                 purpose: Purpose::Query,
@@ -187,6 +188,8 @@ impl Queries {
                     }
                     Err(CallError::Storage(error)) => return Err(unreadable(&env.tasks, &error)),
                 };
+            let time = env.clock.mono() - started;
+            queries.0.workers.meters().charge(partition.name(), time);
             let reads = reads.map(|reads| partition.reads(reads));
             Ok(Arc::new(Outcome::new(&query.key, result, reads)))
         }

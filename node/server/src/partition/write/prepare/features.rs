@@ -4,6 +4,7 @@ use flower_api::{admin::code, features::FeatureLevel, wire::Problem};
 use flower_engine::{
     PatchBuilder, Space, View, ViewError,
     key::meta,
+    partition::Command::EnableQuotas,
     sequencer::{Command, Prepared},
 };
 
@@ -20,7 +21,9 @@ pub(super) fn gate(
     prepared: Prepared,
 ) -> Result<Prepared, ViewError> {
     let level = work.feature_level();
-    if !matches!(prepared, Prepared::Commit { .. }) || is_enabled(view, level)? {
+    let needs_level = matches!(prepared, Prepared::Commit { .. })
+        || matches!(work, Command::Partitions(command) if **command == EnableQuotas);
+    if !needs_level || is_enabled(view, level)? {
         return Ok(prepared);
     }
     let detail = format!("{level} is not enabled yet; retry the request");

@@ -1,5 +1,5 @@
-//! Rate-limits new watches. When a node fails, all its clients reconnect at once, so rejected
-//! clients get staggered retry delays.
+//! Rate-limits requests, such as new watches. When a node fails, all its clients reconnect at once,
+//! so rejected clients get staggered retry delays.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ pub struct Admission {
 }
 
 impl Admission {
-    /// Admits `a_second` watches per second.
+    /// Admits `a_second` requests per second.
     pub fn new(a_second: u64) -> Self {
         let a_second = a_second.max(1) as f64;
         Self {
@@ -29,7 +29,7 @@ impl Admission {
         }
     }
 
-    /// Admits one watch.
+    /// Admits one request.
     ///
     /// # Errors
     /// The delay before the client should retry.

@@ -1,0 +1,105 @@
+// The partitions that use the most disk, CPU, calls or watches, and their quotas.
+/** @import { Context, Partitions, Quota, Tenant } from "../types.js" */
+import { admin } from "../api.js";
+import { meter } from "../chart.js";
+import { follow } from "../cluster.js";
+import { h, patch } from "../dom.js";
+import { bytes, number } from "../format.js";
+import { badge, card, dialog, failure, heading, muted, table } from "../widgets.js";
+
+const LISTED = 100;
+/** Rates change without any write, so the list is reloaded by the clock. */
+const RELOAD_MS = 4000;
+const MIB = 2 ** 20;
+
+/** @type {[keyof NonNullable<Tenant["usage"]>, string][]} */
+const ORDERS = [
+  ["storedBytes", "Most stored data"],
+  ["cpuCores", "Most CPU time"],
+  ["callsPerSecond", "Most calls"],
+  ["watches", "Most watches"],
+];
+
+/** @param {Context} context */
+export function partitions({ signal }) {
+  /** @type {Partitions | undefined} */
+  let list;
+  const [notice, body] = [h("div"), h("div")];
+  const filter = h("input", { type: "search", placeholder: "Filter by name", "aria-label": "Filter by name", oninput: render });
+  const order = h("select", { "aria-label": "Order", onchange: render }, ORDERS.map(([, title]) => h("option", {}, title)));
+  /** @param {string} name */
+  const edit = (name) => editQuota(name, list?.partitions.find((one) => one.name === name && one.state !== "incoming" && one.quota)?.quota ?? {}, reload);
+  function render() {
+    if (!list) return;
+    const [key] = ORDERS[order.selectedIndex];
+    const found = list.partitions.filter(({ name }) => name.includes(filter.value.trim()));
+    const sorted = found.toSorted((a, b) => (b.usage?.[key] ?? 0) - (a.usage?.[key] ?? 0));
+    const notes = [
+      ...list.unavailable.map((group) => badge(`Group ${group} is unavailable`, "bad")),
+      found.length > LISTED && muted(`${LISTED} of ${number(found.length)}`),
+    ];
+    const columns = ["Name", "Group", "Stored data", "CPU cores", "Calls per second", "Watches", h("span", { class: "hidden" }, "Actions")];
+    patch(body, card("Usage", notes, table(columns, sorted.slice(0, LISTED).map((one) => row(one, edit)))));
+  }
+  async function load() {
+    list = await admin("partitions");
+    patch(notice);
+    render();
+  }
+  const reload = follow(signal, load, (error) => patch(notice, failure(error)), () => String(Math.floor(Date.now() / RELOAD_MS)));
+  const subtitle = "CPU time and calls are averages over the last minute, on all nodes of the group.";
+  return h("div", { class: "content" }, heading("Partitions", subtitle, filter, order), notice, body);
+}
+
+/**
+ * @param {Tenant} tenant
+ * @param {(name: string) => void} edit
+ */
+function row({ name, group, state, usage, quota = {} }, edit) {
+  const place = [String(group), " ", state !== "active" && badge(state, "warn")];
+  if (!usage) return [h("b", {}, name), place, muted("Needs a newer release"), "", "", "", ""];
+  /** @param {number | undefined} limit */
+  const perNode = (limit) => limit !== undefined && muted(` of ${number(limit)} per node`);
+  const editable = name !== "_" && state !== "removing";
+  return [
+    h("b", {}, name),
+    place,
+    stored(usage.storedBytes, quota.storedBytes),
+    usage.cpuCores.toFixed(3),
+    [number(usage.callsPerSecond), perNode(quota.callsPerSecond)],
+    [number(usage.watches), perNode(quota.watches)],
+    h("div", { class: "row-actions" }, editable && h("button", { "data-name": name, onclick: () => edit(name) }, "Set quota")),
+  ];
+}
+
+/**
+ * @param {number | undefined} used
+ * @param {number | undefined} limit
+ */
+function stored(used, limit) {
+  if (used === undefined) return muted("Being measured");
+  return limit === undefined ? bytes(used) : meter("Stored data", used, limit, bytes, { caption: false });
+}
+
+/**
+ * @param {string} name
+ * @param {Quota} quota
+ * @param {() => void} reload
+ */
+function editQuota(name, quota, reload) {
+  /** @type {{ key: keyof Quota, label: string, unit: number, min: number }[]} */
+  const limits = [
+    { key: "storedBytes", label: "Stored data in MiB", unit: MIB, min: 0 },
+    { key: "callsPerSecond", label: "Calls per second on each node", unit: 1, min: 1 },
+    { key: "watches", label: "Watches on each node", unit: 1, min: 0 },
+  ];
+  const fields = limits.map(({ key, label, unit, min }) => {
+    const value = quota[key] === undefined ? "" : quota[key] / unit;
+    const input = h("input", { id: `quota-${key}`, type: "number", min, step: unit === 1 ? 1 : "any", placeholder: "Unlimited", value });
+    const read = () => [key, input.value === "" ? undefined : Math.round(input.valueAsNumber * unit)];
+    return { read, element: h("div", { class: "field" }, h("label", { for: input.id }, label), input) };
+  });
+  const submit = () => admin("partitions/quota", { name, ...Object.fromEntries(fields.map(({ read }) => read())) }).then(reload);
+  const note = muted("The first quota in a group raises its feature level, which rules out older releases.");
+  dialog({ title: `Quota of ${name}`, action: "Save", submit }, h("div", { class: "editor" }, fields.map(({ element }) => element), note));
+}

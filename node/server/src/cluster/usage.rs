@@ -1,0 +1,108 @@
+//! Collects the usage of a group's partitions, for the partition list and the metrics.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use flower_api::partitions::Usage;
+use flower_engine::partition::{
+    Partition,
+    catalog::{List, Tenancy},
+    quota,
+};
+use futures::future::join_all;
+
+use super::{Coordinator, Result, rpc::Request};
+use crate::{
+    metrics::{TenantSample, Tenants},
+    partition::write::route::{Origin, admin_address},
+};
+
+/// How long a silent member may delay the partition list.
+const MEMBER_WAIT: Duration = Duration::from_secs(1);
+/// Partitions that a scrape reads before it yields.
+const SCRAPE_PAGE: usize = 128;
+
+/// The load of each partition that has been active lately, by name.
+pub(super) type Loads = BTreeMap<String, Load>;
+
+/// Calls per second, CPU cores and watches. An array in JSON, to keep 20,000 of them small.
+#[derive(Clone, Copy, Default, serde::Serialize, serde::Deserialize)]
+pub(super) struct Load(f32, f32, u64);
+
+impl Load {
+    pub fn add_to(self, usage: &mut Usage) {
+        let round = |value: f32, scale: f64| (f64::from(value) * scale).round() / scale;
+        usage.calls_per_second = round(self.0, 1e3);
+        usage.cpu_cores = round(self.1, 1e6);
+        usage.watches = self.2;
+    }
+}
+
+impl Coordinator {
+    pub(super) fn own_loads(&self) -> Loads {
+        let all = self.group.workers.meters().activity().into_iter();
+        all.map(|(name, one)| {
+            let load = Load(
+                one.calls_per_second as f32,
+                one.cpu_cores as f32,
+                one.watches,
+            );
+            (name, load)
+        })
+        .collect()
+    }
+
+    /// The sums over the members of this group that respond.
+    pub(super) async fn group_loads(&self, origin: &Origin) -> Loads {
+        let consensus = &self.group.consensus;
+        let members = consensus.summary().configuration.map(|c| c.members);
+        let above = self.group.settings.admin_above_peer;
+        let others = (members.iter().flatten())
+            .filter(|(member, _)| **member != consensus.me().member)
+            .filter_map(|(_, peer)| admin_address(peer, above));
+        let origin = &Origin {
+            deadline: origin.deadline.min(self.group.now() + MEMBER_WAIT),
+            ..origin.clone()
+        };
+        let body = &self.encode(self.group.id(), &Request::OwnLoads);
+        let ask = |address: String| async move {
+            let response = self.post(&address, body, origin).await?.ok()?;
+            serde_json::from_value::<Loads>(response).ok()
+        };
+        let responses = join_all(others.map(ask).collect::<Vec<_>>()).await;
+        let mut loads = self.own_loads();
+        for (name, load) in responses.into_iter().flatten().flatten() {
+            let sum = loads.entry(name).or_default();
+            *sum = Load(sum.0 + load.0, sum.1 + load.1, sum.2 + load.2);
+        }
+        loads
+    }
+
+    /// This node's figures for the partitions that it serves.
+    pub(crate) async fn tenants(&self) -> Result<Tenants> {
+        let (group, meters) = (&self.group, self.group.workers.meters());
+        let (activity, mut samples) = (meters.activity(), Vec::new());
+        let mut root = self.serves(&Partition::ROOT)?.then_some(Partition::ROOT);
+        let mut next = Some(String::new());
+        while let Some(after) = next {
+            let view = group.consensus.view();
+            let page =
+                group.stored(List::Tenancies.page::<Tenancy>(&*view, &after, SCRAPE_PAGE))?;
+            next = page.last().map(|(partition, _)| partition.to_string());
+            let named = page.into_iter().filter(|(_, one)| one.state.serves());
+            for partition in root.take().into_iter().chain(named.map(|(name, _)| name)) {
+                samples.push(TenantSample {
+                    quota: group.stored(quota::of(&*view, partition.name()))?,
+                    stored_bytes: view.committed_bytes_of(&partition),
+                    activity: activity.get(partition.name()).copied().unwrap_or_default(),
+                    name: partition.into(),
+                });
+            }
+            drop(view);
+            tokio::task::yield_now().await;
+        }
+        Ok(Tenants {
+            samples,
+            refusals: meters.refusals(),
+        })
+    }
+}

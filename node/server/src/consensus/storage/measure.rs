@@ -1,0 +1,30 @@
+//! Measures the stored bytes of the partitions in the background, after startup or a snapshot.
+
+use std::time::Duration;
+
+use super::state::StateStore;
+use crate::env::{Env, Fatal};
+
+/// Each step is followed by a pause this many times as long, which leaves the disk to other work.
+const PAUSE_FACTOR: u32 = 3;
+const MIN_PAUSE: Duration = Duration::from_millis(1);
+
+/// Runs until the node stops.
+pub(super) async fn run(env: Env, state: StateStore) -> Result<(), Fatal> {
+    let measure = async {
+        loop {
+            while state.view().is_measured() {
+                state.replaced().await;
+            }
+            match state.measure().await {
+                Ok(took) => env.sleep(MIN_PAUSE.max(took * PAUSE_FACTOR)).await,
+                Err(error) => return Fatal::new(format!("cannot measure the partitions: {error}")),
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        () = env.tasks.stopping() => Ok(()),
+        fatal = measure => Err(fatal),
+    }
+}

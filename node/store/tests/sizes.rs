@@ -1,0 +1,154 @@
+//! The stored bytes of partitions match a model while they are measured, written and saved.
+
+use std::sync::Arc;
+
+use flower_api::features::FeatureLevel;
+use flower_engine::{PatchBuilder, Space, key::meta, partition::Partition, view::MemoryView};
+use flower_store::{Disk, Log, SimDisk, State};
+
+use crate::common::{Chance, entry, open_log, open_state, record};
+
+/// Names that are prefixes of each other, on both sides of `_` in key order.
+const NAMES: [&str; 5] = ["_", "0", "a", "a_", "aa"];
+const COUNTED: [Space; 4] = [Space::Data, Space::Index, Space::Readers, Space::Cells];
+
+struct Fixture {
+    disk: Arc<dyn Disk>,
+    log: Log,
+    state: Option<State>,
+    model: MemoryView,
+    chance: Chance,
+    index: u64,
+}
+
+impl Fixture {
+    /// A state with enough data for several steps of a measurement.
+    fn new(level: FeatureLevel) -> Self {
+        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(3));
+        let mut this = Self {
+            log: open_log(&disk, 1 << 20),
+            state: Some(open_state(&disk)),
+            disk,
+            model: MemoryView::default(),
+            chance: Chance(7),
+            index: 0,
+        };
+        let (mut patch, level) = (PatchBuilder::new(), u64::from(level.0));
+        patch.put(
+            Space::Meta,
+            meta::FEATURE_LEVEL,
+            level.to_be_bytes().to_vec(),
+        );
+        this.apply(patch);
+        (0..40).for_each(|_| this.write());
+        this
+    }
+
+    fn state(&mut self) -> &mut State {
+        self.state.as_mut().unwrap()
+    }
+
+    fn apply(&mut self, patch: PatchBuilder) {
+        self.model.apply(&patch.clone().seal());
+        let record = record(1, self.index, entry(self.index, vec![patch]));
+        self.index += 1;
+        self.state()
+            .apply(record.position, &record.payload)
+            .unwrap();
+        self.log.append([record]);
+    }
+
+    /// Inserts, replaces and deletes runs of adjacent keys.
+    fn patch(&mut self) -> PatchBuilder {
+        let (chance, mut patch) = (&mut self.chance, PatchBuilder::new());
+        for _ in 0..20 {
+            let space = Space::ALL[1 + chance.below(7) as usize];
+            let (name, first) = (NAMES[chance.below(5) as usize], chance.below(60));
+            let deletes = chance.below(4) == 0;
+            for n in first..first + 1 + chance.below(8) {
+                let (key, size) = (format!("{name}\0t\0{n:02}"), chance.below(5_000) as usize);
+                match deletes {
+                    true => patch.delete(space, key),
+                    false => patch.put(space, key, vec![0; size]),
+                }
+            }
+        }
+        patch
+    }
+
+    fn write(&mut self) {
+        let patch = self.patch();
+        self.apply(patch);
+    }
+
+    fn restart(&mut self) {
+        let flushed = self.log.flush().unwrap();
+        self.state().checkpoint(flushed).unwrap();
+        self.state = None;
+        self.state = Some(open_state(&self.disk));
+    }
+
+    /// Compares all partitions with the model, with and without a patch that is not applied.
+    fn check(&mut self) {
+        let (view, pending) = (self.state().view(), [Arc::new(self.patch().seal())]);
+        let mut later = self.model.clone();
+        later.apply(&pending[0]);
+        for (model, pending) in [(&self.model, &[][..]), (&later, &pending[..])] {
+            for name in NAMES {
+                let (partition, prefix) = (Partition::new(name).unwrap(), format!("{name}\0"));
+                let expected = (model.entries())
+                    .filter(|(space, key, _)| {
+                        COUNTED.contains(space) && key.starts_with(prefix.as_bytes())
+                    })
+                    .map(|(_, key, value)| (key.len() + value.len()) as u64)
+                    .sum();
+                assert_eq!(
+                    view.bytes_of(&partition, pending).unwrap(),
+                    Some(expected),
+                    "{name}"
+                );
+                assert!(view.max_bytes_of(&partition, pending) >= Some(expected));
+            }
+        }
+    }
+}
+
+#[test]
+fn a_measurement_is_exact_despite_writes_between_its_steps() {
+    let mut fixture = Fixture::new(FeatureLevel::PARTITIONS);
+    fixture.check();
+    fixture.restart();
+    assert_eq!(
+        fixture.state().view().committed_bytes_of(&Partition::ROOT),
+        None
+    );
+    let mut steps = 0;
+    while !fixture.state().view().is_measured() {
+        let step = fixture.state().view().measure().unwrap();
+        // A commit may come between a step and its publication, which must then be dropped.
+        (0..steps % 2).for_each(|_| fixture.write());
+        fixture.state().finish_measurement(step);
+        (0..steps % 3).for_each(|_| fixture.write());
+        steps += 1;
+    }
+    assert!(steps > 5, "{steps}");
+    for _ in 0..10 {
+        fixture.check();
+        fixture.write();
+    }
+    fixture.restart();
+    assert!(
+        !fixture.state().view().is_measured(),
+        "nothing is saved without quotas"
+    );
+}
+
+#[test]
+fn sizes_are_saved_once_the_group_uses_quotas() {
+    let mut fixture = Fixture::new(FeatureLevel::QUOTAS);
+    for _ in 0..3 {
+        fixture.restart();
+        fixture.check();
+        fixture.write();
+    }
+}
