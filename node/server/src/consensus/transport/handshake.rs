@@ -372,10 +372,11 @@ mod tests {
     #[tokio::test]
     async fn a_protocol_mismatch_reports_both_versions() {
         // Anything may follow the first two fields.
-        let newer = encode(&((9_u16, MemberId(1)), "another greeting"));
+        let future = PROTOCOL + 1;
+        let newer = encode(&((future, MemberId(1)), "another greeting"));
         let older = encode(&("a cluster", 0_u32, MemberId(1)));
         for (number, greeting, who, speaks) in [
-            (NAMES_PROTOCOL, newer, "member 0000000000000001", 9),
+            (NAMES_PROTOCOL, newer, "member 0000000000000001", future),
             (0, older, "the peer", FIRST_PROTOCOL),
         ] {
             let (dialled, accepted) = meet_another(number, greeting).await;
