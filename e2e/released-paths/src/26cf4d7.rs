@@ -142,7 +142,7 @@ fields!(flower_api::report::FailedBuildInfo { hash: _, revision: _, why: _ });
 fields!(flower_api::report::StoredOwner { uid: _, generation: _ });
 fields!(flower_api::report::Recovery { number: _, by: _ });
 members!(flower_api::report::Recovery { is_later });
-fields!(flower_api::report::Report { identity: _, role: _, term: _, leader: _, quorum_lease: _, configuration: _, positions: _, followers: _, formed: _, recovery: _, owner: _, deployment: _, ready: _, not_ready: _, images_received: _, replayed_entries: _, full_repairs: _, state_checksum: _, footprint: _, disk: _, capacity: _, partitioning: _, backup: _, tls: _ });
+fields!(flower_api::report::Report { identity: _, role: _, term: _, leader: _, quorum_lease: _, configuration: _, positions: _, followers: _, formed: _, recovery: _, owner: _, deployment: _, ready: _, not_ready: _, images_received: _, replayed_entries: _, full_repairs: _, state_checksum: _, footprint: _, disk: _, capacity: _, partitioning: _, backup: _, tls: _, .. }); // Extended in 0.2.0.
 members!(flower_api::report::Report { bare });
 items!(flower_api::sizing { CachePolicy CannotFit HEADROOM HEADROOM_PERCENT HEAP MemoryPlan PAGE_CACHE Profile QUERY_CACHE RECENT VALUE_CACHE WORKERS Workload resplit split });
 variants!(flower_api::sizing::Profile { E::Standard | E::Small });

@@ -388,6 +388,18 @@ pub struct Report {
     /// TLS; absent when it is off.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<crate::tls::TlsStatus>,
+    /// Feature levels; absent from nodes of version 0.1.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub feature_levels: Option<FeatureLevels>,
+}
+
+/// The feature levels that decide whether a node can be rolled back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FeatureLevels {
+    /// The level of its data.
+    pub current: u16,
+    /// The highest level that its build supports.
+    pub supported: u16,
 }
 
 impl Report {
@@ -418,6 +430,7 @@ impl Report {
             partitioning: None,
             backup: None,
             tls: None,
+            feature_levels: None,
         }
     }
 }

@@ -74,7 +74,11 @@ impl Node {
     }
 
     fn level(&self) -> f64 {
-        self.metric("flower_feature_level")
+        let levels = self.report("a report", |_| true).feature_levels.unwrap();
+        assert!(levels.supported >= 4);
+        let level = self.metric("flower_feature_level");
+        assert_eq!(f64::from(levels.current), level);
+        level
     }
 
     fn open_watch(&self, partition: &str, expected: &str) -> TcpStream {

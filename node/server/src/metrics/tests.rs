@@ -84,6 +84,7 @@ fn report() -> Report {
         backup: Some(backup()),
         tls: Some(tls()),
         partitioning: Some(Default::default()),
+        feature_levels: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),
         footprint: Footprint {

@@ -2,7 +2,10 @@
 
 use std::sync::{Arc, atomic::Ordering};
 
-use flower_api::report::{DeploymentInfo, Footprint, Report};
+use flower_api::{
+    features::FeatureLevel,
+    report::{DeploymentInfo, FeatureLevels, Footprint, Report},
+};
 use flower_engine::{Space, View, ViewError, deploy, key::meta};
 use flower_store::{FileName, StateView};
 
@@ -66,6 +69,10 @@ impl Status {
             backup: Some(self.backups.status(view)),
             tls: self.group.env.net.tls().map(|tls| tls.status()),
             partitioning: self.cluster.partitioning(view).ok(),
+            feature_levels: Some(FeatureLevels {
+                current: self.group.consensus.me().feature_level().0,
+                supported: FeatureLevel::SUPPORTED.0,
+            }),
         })
     }
 

@@ -52,6 +52,8 @@ pub struct Node {
     pub footprint: Footprint,
     /// It responds, but receives no entries.
     pub stalled: bool,
+    /// Its state differs from that of the other members.
+    pub diverged: bool,
     /// The TLS files that it has loaded.
     pub tls: Option<TlsStatus>,
     /// A snapshot in transit.
@@ -98,6 +100,8 @@ pub struct Group {
     pub reports_capacity: bool,
     /// The nodes predate groups, backups and TLS.
     pub released: bool,
+    /// The feature levels that all nodes report.
+    pub feature_levels: Option<flower_api::report::FeatureLevels>,
     /// Registered groups and partition counts.
     pub partitioning: Partitioning,
     /// Groups 1 and up, at the addresses `10.0.GROUP.ORDINAL`.
@@ -137,6 +141,7 @@ impl Group {
                 capacity: Capacity::default(),
                 footprint: footprint(),
                 stalled: false,
+                diverged: false,
                 receiving: None,
                 tls: None,
             }
@@ -293,8 +298,9 @@ impl Group {
             partitioning: (!self.released).then(|| self.partitioning.clone()),
             backup: (!self.released).then(|| self.backup.clone()),
             tls: node.tls.clone(),
+            feature_levels: self.feature_levels,
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
-            state_checksum: format!("{:x}", node.log),
+            state_checksum: format!("{:x}", node.log + u64::from(node.diverged)),
             footprint: node.footprint.clone(),
             disk: Disk {
                 capacity_bytes: 1 << 30,
