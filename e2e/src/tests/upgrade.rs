@@ -26,7 +26,7 @@ pub const FROM_AE76E98: Test = Test {
     run: |fixture| Box::pin(run(fixture, WITHOUT_TIMERS)),
 };
 
-/// From the second release, which supports every feature level.
+/// From the second release, which supports feature levels up to 3.
 pub const FROM_26CF4D7: Test = Test {
     name: "upgrade-26cf4d7",
     in_ci: false,

@@ -7,6 +7,9 @@ use serde_json::json;
 
 use super::support::world::World;
 
+/// The dashboards, with the number of queries that each has at least.
+const DASHBOARDS: [(&str, usize); 3] = [("cluster", 21), ("footprint", 21), ("tenants", 9)];
+
 fn file(path: &str) -> String {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
         .join("..")
@@ -58,7 +61,7 @@ fn dashboard_queries_use_only_documented_metrics() {
         file("docs/reference/operator-metrics.md"),
     ]
     .concat();
-    for name in ["cluster", "footprint"] {
+    for (name, least) in DASHBOARDS {
         let board: serde_json::Value = serde_json::from_str(&file(&format!(
             "charts/flower-operator/dashboards/{name}.json"
         )))
@@ -79,7 +82,7 @@ fn dashboard_queries_use_only_documented_metrics() {
             );
             queries += 1;
         }
-        assert!(queries > 20, "{name} has {queries} metrics");
+        assert!(queries >= least, "{name} has {queries} metrics");
     }
 }
 
@@ -208,13 +211,13 @@ async fn the_role_allows_the_operators_requests_and_little_more() {
 /// A restarted pod has a new `instance` label, so an unaggregated query grows a series each time.
 #[test]
 fn every_panel_aggregates() {
-    for name in ["cluster", "footprint"] {
+    for (name, least) in DASHBOARDS {
         let text = file(&format!("charts/flower-operator/dashboards/{name}.json"));
         let queries: Vec<&str> = text
             .lines()
             .filter_map(|line| line.trim().strip_prefix("\"expr\": \""))
             .collect();
-        assert!(queries.len() > 20);
+        assert!(queries.len() >= least);
         for query in queries {
             let aggregates = ["sum", "max", "min", "count", "histogram_quantile"];
             let inner = query.strip_prefix("ceil(").unwrap_or(query);
