@@ -17,3 +17,8 @@ annotations:
       name: flowerclusters.flowerdb.dev
       displayName: Flower cluster
       description: A replicated Flower database
+    - kind: FlowerBackup
+      version: v1alpha1
+      name: flowerbackups.flowerdb.dev
+      displayName: Flower backup
+      description: An on-demand backup of a Flower cluster

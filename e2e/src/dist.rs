@@ -185,10 +185,19 @@ async fn pack_binaries(binaries: &Path, out: &Path) -> Result<()> {
     Ok(())
 }
 
+/// A temporary copy of a folder with the licence, which every distributed archive must contain.
+async fn with_licence(folder: &str) -> Result<tempfile::TempDir> {
+    let copy = tempfile::tempdir()?;
+    let (contents, licence) = (root().join(folder).join("."), root().join("LICENSE"));
+    run("cp", &[Path::new("-RL"), &contents, &licence, copy.path()]).await?;
+    Ok(copy)
+}
+
 async fn pack_charts(paths: &Paths, out: &Path) -> Result<()> {
     let destination = out.display().to_string();
     for chart in [CRDS, OPERATOR] {
-        let source = root().join("charts").join(chart).display().to_string();
+        let copy = with_licence(&format!("charts/{chart}")).await?;
+        let source = copy.path().display().to_string();
         helm(paths, &["package", &source, "--destination", &destination]).await?;
     }
     Ok(())
@@ -229,7 +238,8 @@ metadata:
 
 async fn pack_npm(out: &Path) -> Result<()> {
     for package in ["node/sdk", "node/sdk/client"] {
-        let source = root().join(package).display().to_string();
+        let copy = with_licence(package).await?;
+        let source = copy.path().display().to_string();
         run_in(out, &[], "npm", &["pack", "--loglevel=error", &source])
             .await
             .context("packing needs Node 20 with npm")?;

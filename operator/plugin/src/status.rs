@@ -121,6 +121,7 @@ fn summary(cluster: &Cluster) -> impl Iterator<Item = [String; 2]> {
     let plan = plan(cluster.status());
     let rows = [
         ["Namespace:", field("/metadata/namespace")],
+        ["Being deleted since:", field("/metadata/deletionTimestamp")],
         ["Cluster ID:", field("/status/clusterId")],
         ["Image:", field("/status/image")],
         ["Application:", field("/status/app/hash")],

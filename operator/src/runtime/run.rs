@@ -211,7 +211,7 @@ async fn wait_for_crd(client: &Client, namespaces: &[Option<String>], health: &H
     while let Err(error) = api.list_metadata(&one).await {
         let why = match &error {
             kube::Error::Api(status) if status.is_not_found() => {
-                "the FlowerCluster CRD is not installed: install the chart flower-crds".to_owned()
+                "the FlowerCluster CRD is not installed; install the chart flower-crds or apply install.yaml".to_owned()
             }
             other => format!("FlowerClusters cannot be listed: {other}"),
         };

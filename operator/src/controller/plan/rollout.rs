@@ -231,10 +231,12 @@ fn others(facts: Facts<'_>, view: &RaftView, target: Ordinal) -> Option<Hold> {
                 (_, Some(id)) if !view.caught_up(id) => "has not caught up",
                 _ => return None,
             };
+            let cause = pod.and_then(|pod| pod.waiting.as_ref());
+            let cause = cause.map_or(String::new(), |cause| format!(": {cause}"));
             Some(Hold::new(
                 Reason::MemberUnhealthy,
                 format!(
-                    "the restart of pod {} is waiting for pod {}, which {what}",
+                    "the restart of pod {} is waiting for pod {}, which {what}{cause}",
                     facts.pod(target),
                     facts.pod(ordinal)
                 ),

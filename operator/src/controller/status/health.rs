@@ -17,6 +17,9 @@ use super::{Inputs, advice, risks};
 
 type ConditionState = (bool, Reason, String);
 
+/// Nodes add this phrase to some of their errors too.
+const UNCHANGED: &str = "the active application is unchanged";
+
 /// All health conditions of an observed cluster.
 pub fn conditions(
     inputs: &Inputs<'_>,
@@ -413,7 +416,8 @@ fn app(inputs: &Inputs<'_>) -> Option<ConditionState> {
                 false => Reason::BundleRefused,
             },
             format!(
-                "the bundle in ConfigMap {map} was rejected and the active application is unchanged: {why}"
+                "the bundle in ConfigMap {map} was rejected and {UNCHANGED}: {}",
+                why.replace(&format!("; {UNCHANGED}"), "")
             ),
         ),
         (_, None, Some(build)) => (false, Reason::Building, build.to_string()),
