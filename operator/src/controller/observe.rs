@@ -1,6 +1,7 @@
 //! Reads the live state for one reconciliation, and makes no decisions. It never uses a cache,
 //! because stale data must not authorize the removal of a member.
 
+mod bundle;
 pub mod observed;
 pub mod pinned;
 pub mod raft_view;
@@ -40,7 +41,6 @@ use super::{
 use observed::{AppView, AuthView, ClaimView, NodeView, Observed, PodView};
 
 use crate::{
-    conditions::Reason,
     context::{Ctx, PARTITIONS_REJECTED, Trust},
     crd::FlowerClusterStatus,
     error::Error,
@@ -91,10 +91,6 @@ pub async fn observe(
 ) -> Result<Observed, Error> {
     let mut observed = objects(ctx, cluster, status).await?;
     pinned::note_gone(ctx, &mut observed).await?;
-    (observed.app, observed.bundle) = app(ctx, cluster).await?;
-    if let AppView::Bundle { hash, .. } = &observed.app {
-        observed.put_off = ctx.deferral(&cluster.uid, hash);
-    }
     if let Some(admin) = connect(ctx, cluster, &observed) {
         let (nodes, locked_out) = nodes(ctx, &admin, cluster, &observed.pods).await;
         observed.nodes = nodes;
@@ -105,6 +101,10 @@ pub async fn observe(
         if locked_out && view == Err(NoLeader::None) {
             observed.auth = AuthView::Unaccepted;
         }
+    }
+    (observed.app, observed.bundle) = app(ctx, cluster, &observed).await?;
+    if let AppView::Bundle { hash, .. } = &observed.app {
+        observed.put_off = ctx.deferral(&cluster.uid, hash);
     }
     Ok(observed)
 }
@@ -324,7 +324,11 @@ fn auth(secret: Option<&Secret>) -> AuthView {
     AuthView::Present(tokens("admin").unwrap_or_default())
 }
 
-async fn app(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<(AppView, Option<String>), Error> {
+async fn app(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+) -> Result<(AppView, Option<String>), Error> {
     let Some(app) = &cluster.app else {
         return Ok((AppView::Unmanaged, None));
     };
@@ -334,40 +338,20 @@ async fn app(ctx: &Ctx, cluster: &ValidatedCluster) -> Result<(AppView, Option<S
         .get_opt(&from.name)
         .await
         .map_err(Error::kube("reading", format!("ConfigMap {}", from.name)))?;
-    let unusable = |reason, message: String| Ok((AppView::Unusable { reason, message }, None));
-    let Some(map) = map else {
-        return unusable(
-            Reason::ConfigMapMissing,
-            format!(
-                "ConfigMap {} (spec.app.bundle) does not exist; create it. The active application is unchanged",
-                from.name
-            ),
-        );
+    let source = match bundle::source(map, from) {
+        Ok(source) => source,
+        Err((reason, message)) => return Ok((AppView::Unusable { reason, message }, None)),
     };
-    let Some(source) = map.data.as_ref().and_then(|data| data.get(&from.key)) else {
-        return unusable(
-            Reason::KeyMissing,
-            format!(
-                "ConfigMap {} has no key '{}' under data; add it or change spec.app.bundle.configMapKeyRef.key",
-                from.name, from.key
-            ),
-        );
-    };
-    if source.len() as u64 > CONFIG_MAP_BUNDLE_BYTES {
-        return unusable(
-            Reason::BundleTooLarge,
-            format!(
-                "the bundle in ConfigMap {} is {} bytes, above the limit of {CONFIG_MAP_BUNDLE_BYTES}; minify it, or remove spec.app and use `flower deploy`",
-                from.name,
-                source.len()
-            ),
-        );
-    }
     let hash = hex::encode(Sha256::digest(source.as_bytes()));
     let refused = ctx
         .refusal(&cluster.uid, &hash)
         .filter(|why| !(app.allow_partial && why.starts_with(PARTITIONS_REJECTED)));
-    Ok((AppView::Bundle { hash, refused }, Some(source.clone())))
+    // A decompressed bundle can take megabytes, so it is kept only if it may be deployed.
+    let deployable = RaftView::of(&cluster.name, cluster.group, observed).is_ok_and(|view| {
+        view.deployment.as_ref() != Some(&hash) || view.managed_by != cluster.app_manager()
+    });
+    let keep = deployable || source.len() as u64 <= CONFIG_MAP_BUNDLE_BYTES;
+    Ok((AppView::Bundle { hash, refused }, keep.then_some(source)))
 }
 
 /// Fetches reports concurrently from all pods with an address, each with its own timeout. Also

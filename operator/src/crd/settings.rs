@@ -196,7 +196,7 @@ pub struct ConfigMapKey {
     #[schemars(length(min = 1, max = 253))]
     #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
     pub name: String,
-    /// Key under the ConfigMap's `data`.
+    /// Key of the text under the ConfigMap's `data`, or of a gzip file under its `binaryData`.
     #[schemars(length(min = 1, max = 253))]
     pub key: String,
 }

@@ -1,6 +1,7 @@
 //! Integration tests of the operator. They share one binary, which is compiled and linked once.
 
 mod backup;
+mod bundles;
 mod catch_up;
 mod compaction;
 mod conditions;

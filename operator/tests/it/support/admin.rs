@@ -441,7 +441,7 @@ fn footprint() -> Footprint {
     }
 }
 
-pub(super) fn hash(bundle: &str) -> String {
+pub fn hash(bundle: &str) -> String {
     hex::encode(Sha256::digest(bundle.as_bytes()))
 }
 
