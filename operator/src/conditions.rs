@@ -203,6 +203,8 @@ reasons! {
     GroupsRegistered,
     PartitionsFailed,
     PartitionsRejected,
+    // Routes
+    ExposeFailed,
     // Hibernation
     Hibernating,
     Hibernated,

@@ -38,6 +38,7 @@ mod classes;
 mod converge;
 mod deletion;
 mod expansions;
+mod expose;
 mod groups;
 mod maintain;
 mod measure;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 pub mod backup;
 pub mod capacity;
 pub mod end_users;
+pub mod expose;
 pub mod generate;
 pub mod pod;
 pub mod security;
@@ -142,6 +143,10 @@ pub struct FlowerClusterSpec {
     /// The client Service.
     #[serde(default)]
     pub service: Service,
+
+    /// Routes to the client port from outside Kubernetes. None when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expose: Option<expose::Expose>,
 
     /// Prometheus integration.
     #[serde(default)]

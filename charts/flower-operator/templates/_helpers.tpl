@@ -111,6 +111,18 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, create, patch, delete]
+# Manage the routes of spec.expose.
+- apiGroups: [networking.k8s.io]
+  resources: [ingresses]
+  verbs: [get, create, patch, delete]
+# The same for the Gateway API.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [httproutes]
+  verbs: [get, create, patch, delete]
+# Delete the LoadBalancer Service when it is removed from spec.expose.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [delete]
 # Publish events.
 - apiGroups: [events.k8s.io]
   resources: [events]

@@ -12,6 +12,7 @@ pub mod access;
 pub mod monitoring;
 pub(crate) mod mounts;
 mod network_policy;
+pub(super) mod routes;
 pub mod services;
 pub mod statefulset;
 
@@ -128,18 +129,32 @@ pub fn build(cluster: &ValidatedCluster, replicas: u32, pod_monitors: bool) -> V
         }
     }
     all.sort_by_key(|one| one.kind);
+    let seal = |one: Manifest| Manifest {
+        object: sealed(one.object),
+        ..one
+    };
     all.into_iter().map(seal).collect()
 }
 
-/// Creates a manifest with the common metadata.
 fn manifest(
     cluster: &ValidatedCluster,
     kind: Kind,
     name: String,
-    mut metadata: Value,
+    metadata: Value,
     body: Value,
 ) -> Manifest {
-    let gvk = kind.gvk();
+    let object = object(cluster, &kind.gvk(), &name, metadata, body);
+    Manifest { kind, name, object }
+}
+
+/// Creates an object with the common metadata.
+fn object(
+    cluster: &ValidatedCluster,
+    gvk: &GroupVersionKind,
+    name: &str,
+    mut metadata: Value,
+    body: Value,
+) -> Value {
     cluster.common.fill(&mut metadata);
     metadata["name"] = json!(name);
     metadata["namespace"] = json!(cluster.namespace);
@@ -152,15 +167,15 @@ fn manifest(
     if let (Value::Object(object), Value::Object(body)) = (&mut object, body) {
         object.extend(body);
     }
-    Manifest { kind, name, object }
+    object
 }
 
 /// Annotates the manifest with its own hash. This detects a removed field, which the live object
 /// still has and a subset comparison would miss.
-fn seal(mut manifest: Manifest) -> Manifest {
-    let hash = hash(&manifest.object);
-    manifest.object["metadata"]["annotations"][labels::APPLIED_HASH] = json!(hash);
-    manifest
+fn sealed(mut object: Value) -> Value {
+    let hash = hash(&object);
+    object["metadata"]["annotations"][labels::APPLIED_HASH] = json!(hash);
+    object
 }
 
 /// The first 16 hex digits of the SHA-256 of the object, with keys sorted.

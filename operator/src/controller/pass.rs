@@ -10,7 +10,7 @@ use super::{
     build::{self, mounts::BACKUP_VARIABLE},
     classes,
     converge::{self, Outcome, objection},
-    deletion, expansions,
+    deletion, expansions, expose,
     groups::{self, Checks, Group},
     observe::{self, observed::Observed},
     origin,
@@ -172,7 +172,11 @@ async fn converge_all(
     if let Some(plan) = plans.iter_mut().find(|plan| plan.apply) {
         plan.also(objection(deletion::protect(ctx, &mut object).await)?);
     }
-    for hold in tls.into_iter().chain(backup) {
+    let routes = match plans[0].apply {
+        true => expose::reconcile(ctx, &mut object, &groups[0].cluster).await?,
+        false => None,
+    };
+    for hold in [tls, backup, routes].into_iter().flatten() {
         plans[0].prefer_unexpected(hold);
     }
     let mut outcomes = Vec::new();

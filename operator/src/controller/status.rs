@@ -320,6 +320,22 @@ fn app(inputs: &Inputs<'_>) -> Option<AppStatus> {
     (app != AppStatus::default()).then_some(app)
 }
 
+/// Changes the status ahead of the write that ends a reconciliation. Writes only a difference.
+pub(super) async fn update(
+    ctx: &Ctx,
+    object: &mut FlowerCluster,
+    change: impl FnOnce(&mut FlowerClusterStatus),
+) -> Result<(), Error> {
+    let old = object.status.clone().unwrap_or_default();
+    let mut new = old.clone();
+    change(&mut new);
+    if new != old {
+        object.status = Some(new);
+        *object = write(ctx, object).await?;
+    }
+    Ok(())
+}
+
 /// Writes the object's status, conditional on its resourceVersion.
 ///
 /// # Errors

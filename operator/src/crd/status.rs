@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     backup::{ArchiveStatus, RecoverableWindow, RestoreStatus},
+    expose::Route,
     security::TlsStatus,
 };
 
@@ -74,6 +75,9 @@ pub struct FlowerClusterStatus {
     /// The TLS stage, CA bundle and certificate expiry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<TlsStatus>,
+    /// The routes of `spec.expose` that may exist.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exposed: Vec<Route>,
     /// The times to which all groups can be restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<RecoverableWindow>,

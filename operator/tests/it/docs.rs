@@ -175,7 +175,10 @@ async fn the_role_allows_the_operators_requests_and_little_more() {
     world.edit(|spec| {
         spec["resources"] = json!({ "limits": { "memory": "1Gi" } });
         spec["storage"] = json!({ "size": "20Gi" });
+        spec["expose"] = super::expose::all_routes();
     });
+    world.settle().await;
+    world.edit(|spec| spec["expose"] = json!(null));
     world.settle().await;
     super::backup::request(&world, "manual").await;
     let log = world.api.take_log();
@@ -197,6 +200,8 @@ async fn the_role_allows_the_operators_requests_and_little_more() {
                 "poddisruptionbudgets",
                 "podmonitors",
                 "networkpolicies",
+                "ingresses",
+                "httproutes",
             ];
             let watched = verb == "watch" || verb == "list";
             let repeated_event = resource == "events" && verb == "patch";

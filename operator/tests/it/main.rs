@@ -9,6 +9,7 @@ mod controller;
 mod copies;
 mod crd;
 mod docs;
+mod expose;
 mod fuzz;
 mod golden;
 mod groups;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::{Kind, Manifest, manifest};
 use crate::{controller::validate::ValidatedCluster, labels};
 
-fn port(name: &str, port: u16) -> Value {
+pub(super) fn port(name: &str, port: u16) -> Value {
     json!({ "name": name, "port": port, "targetPort": name, "protocol": "TCP" })
 }
 

@@ -1,0 +1,93 @@
+//! `spec.expose`. The cluster test of the same name sends traffic through the routes.
+
+use serde_json::{Value, json};
+
+use super::support::world::World;
+
+const INGRESS: &str = "networking.k8s.io/v1/namespaces/shop/ingresses/orders";
+const ROUTE: &str = "gateway.networking.k8s.io/v1/namespaces/shop/httproutes/orders";
+const BALANCER: &str = "v1/namespaces/shop/services/orders-external";
+
+pub fn all_routes() -> Value {
+    json!({
+        "ingress": { "host": "db.example.com", "className": "edge", "tlsSecretName": "edge-tls" },
+        "httpRoute": { "parentRefs": [{ "name": "edge" }], "hostnames": ["db.example.com"] },
+        "loadBalancer": { "sourceRanges": ["192.0.2.0/24"], "annotations": { "a": "b" } },
+    })
+}
+
+fn fail(world: &World, path: &str, method: &str, code: u16) {
+    let failure = (path.to_owned(), method.to_owned(), code);
+    world.api.0.lock().failures.push_back(failure);
+}
+
+#[tokio::test]
+async fn routes_follow_the_spec_and_restart_nothing() {
+    let mut world = World::formed(json!({})).await;
+    let pods = world.uids("pods");
+    world.edit(|spec| spec["expose"] = all_routes());
+    world.settle().await;
+    let ingress = &world.api.get(INGRESS).unwrap()["spec"];
+    assert_eq!(ingress["tls"][0]["hosts"], json!(["db.example.com"]));
+    assert_eq!(
+        ingress["rules"][0]["http"]["paths"][0]["backend"]["service"],
+        json!({ "name": "orders", "port": { "number": 7700 } })
+    );
+    let rule = &world.api.get(ROUTE).unwrap()["spec"]["rules"][0];
+    assert_eq!(rule["timeouts"]["request"], "0s");
+    let balancer = world.api.get(BALANCER).unwrap();
+    assert_eq!(balancer["spec"]["ports"].as_array().unwrap().len(), 1);
+    assert_eq!(balancer["metadata"]["annotations"]["a"], "b");
+
+    world.api.take_log();
+    world.pass().await;
+    assert!(world.api.take_log().iter().all(|seen| seen.method == "GET"));
+
+    world.edit(|spec| spec["expose"] = json!(null));
+    world.settle().await;
+    assert_eq!(
+        [INGRESS, ROUTE, BALANCER].map(|key| world.api.get(key)),
+        [None, None, None]
+    );
+    assert!(world.status().exposed.is_empty() && world.is("Ready"));
+    assert_eq!(world.uids("pods"), pods);
+}
+
+#[tokio::test]
+async fn a_users_ingress_of_the_same_name_is_left_alone() {
+    let mut world = World::formed(json!({})).await;
+    world
+        .api
+        .put(INGRESS, json!({ "metadata": { "name": "orders" } }));
+    let theirs = world.api.get(INGRESS);
+    world.edit(|spec| spec["expose"] = all_routes());
+    world.run(3).await;
+    world.assert_holds("ExposeFailed: Ingress orders already exists");
+    assert!(world.is("Available") && world.api.get(ROUTE).is_some());
+    world.edit(|spec| spec["expose"] = json!(null));
+    world.settle().await;
+    assert_eq!(world.api.get(INGRESS), theirs);
+}
+
+#[tokio::test]
+async fn a_missing_gateway_api_is_reported() {
+    let mut world = World::formed(json!({})).await;
+    world.edit(|spec| spec["expose"] = all_routes());
+    (0..3).for_each(|_| fail(&world, "httproutes", "PATCH", 404));
+    world.run(3).await;
+    world.assert_holds("HTTPRoute orders cannot be created because its CRD is not installed");
+    world.settle().await;
+    assert!(world.is("Ready"));
+}
+
+#[tokio::test]
+async fn a_failed_deletion_is_reported_and_retried_after_a_restart() {
+    let mut world = World::formed(json!({ "expose": all_routes() })).await;
+    world.edit(|spec| spec["expose"] = json!(null));
+    (0..3).for_each(|_| fail(&world, "ingresses", "DELETE", 403));
+    world.run(3).await;
+    world.assert_holds("ExposeFailed: deleting Ingress orders failed");
+    world.restart_operator();
+    world.settle().await;
+    assert_eq!(world.api.get(INGRESS), None);
+}
