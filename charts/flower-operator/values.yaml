@@ -19,7 +19,8 @@ nodeImage:
 watchNamespaces: []
 
 # A ClusterRole to read PersistentVolumes, nodes and StorageClasses. The operator needs it to replace
-# a member after a change of spec.storage, or when its local volume was on a deleted node.
+# a member after a change of spec.storage, or when its local volume was on a deleted node, and
+# to move leaders off cordoned nodes.
 volumesRole:
   enabled: true
 

@@ -36,6 +36,7 @@ pub mod backups;
 pub mod build;
 mod classes;
 mod converge;
+mod cordons;
 mod deletion;
 mod expansions;
 mod expose;
@@ -96,6 +97,7 @@ pub async fn run(
     );
     let store = controller.store();
     let backups = backups::run(Arc::clone(&ctx), scoped(&client, scope), stop.clone());
+    let (cordon_changed, cordon_changes) = futures::channel::mpsc::channel(0);
     let loops = controller
         .owns(scoped::<StatefulSet>(&client, scope), children())
         .owns(scoped::<Service>(&client, scope), children())
@@ -117,6 +119,7 @@ pub async fn run(
             paged(),
             move |map| by_bundle(&store, &map.metadata),
         )
+        .reconcile_all_on(cordon_changes)
         .trigger_backoff(watch_retry::WatchRetry::default())
         .with_config(
             Config::default()
@@ -129,7 +132,10 @@ pub async fn run(
         note(&ctx, &health, result);
         futures::future::ready(())
     });
-    tokio::join!(clusters, backups);
+    tokio::select! {
+        _ = futures::future::join(clusters, backups) => {}
+        () = cordons::watch(client.clone(), cordon_changed) => {}
+    }
 }
 
 fn scoped<K>(client: &Client, namespace: Option<&str>) -> Api<K>

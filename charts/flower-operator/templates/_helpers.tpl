@@ -46,9 +46,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [get]
+# The same, and move leaders off cordoned nodes.
 - apiGroups: [""]
   resources: [nodes]
-  verbs: [list]
+  verbs: [list, watch]
 # Check that a class exists, and whether it allows expansion, before replacing a volume.
 - apiGroups: [storage.k8s.io]
   resources: [storageclasses]

@@ -1,6 +1,8 @@
 //! The groups of one cluster within a reconciliation. Each is observed and planned separately; this
 //! module supplies the facts that span them.
 
+use std::collections::BTreeSet;
+
 use flower_api::report::{Lifecycle, Report};
 use futures::{StreamExt, TryStreamExt, stream};
 
@@ -12,7 +14,7 @@ use super::{
         raft_view::RaftView,
     },
     origin::Survey,
-    plan::{self, Facts, Hold, Plan, Requeue, expansion::Failures, spread},
+    plan::{self, Facts, Hold, Plan, Requeue, Step, expansion::Failures, spread},
     references::Unresolved,
     validate::ValidatedCluster,
 };
@@ -44,6 +46,8 @@ pub(super) struct Checks {
     pub survey: Option<Survey>,
     /// A restored group is registered, but has yet to be sent the addresses of the others.
     pub addresses_needed: bool,
+    /// The cordoned Kubernetes nodes.
+    pub cordoned: BTreeSet<String>,
 }
 
 impl Group {
@@ -176,8 +180,9 @@ pub(super) fn postponed(groups: &[Group], variable: &str, field: &str) -> Option
     }
 }
 
-/// Plans every group. Leaders are spread only when there is nothing else to do.
-pub(super) fn plan_all(groups: &mut [Group]) -> Vec<Plan> {
+/// Plans every group. A leader leaves a cordoned node unless its group has a step to take, and
+/// leaders are spread only when there is nothing else to do.
+pub(super) fn plan_all(groups: &mut [Group], cordoned: &BTreeSet<String>) -> Vec<Plan> {
     for group in groups.iter_mut() {
         group.template_hash = statefulset::template_hash(&group.cluster);
     }
@@ -185,13 +190,18 @@ pub(super) fn plan_all(groups: &mut [Group]) -> Vec<Plan> {
         .iter()
         .map(|group| plan::plan(group.facts()))
         .collect();
-    if plans.iter().all(|plan| plan.requeue == Requeue::Later) {
-        let led: Vec<_> = groups
-            .iter()
-            .filter_map(|group| Some((group.facts(), group.view.as_ref()?)))
-            .collect();
-        if let Some((group, ordinal)) = spread::next(&led) {
-            groups[group.0 as usize].observed.topology.better_leader = Some(ordinal);
+    let led: Vec<_> = groups
+        .iter()
+        .filter_map(|group| Some((group.facts(), group.view.as_ref()?)))
+        .collect();
+    let mut transfers = spread::evacuations(&led, cordoned);
+    if transfers.is_empty() && plans.iter().all(|plan| plan.requeue == Requeue::Later) {
+        transfers.extend(spread::next(&led, cordoned));
+    }
+    for (group, ordinal) in transfers {
+        let index = group.0 as usize;
+        if plans[index].step == Step::None {
+            groups[index].observed.topology.better_leader = Some(ordinal);
         }
     }
     plans

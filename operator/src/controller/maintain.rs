@@ -24,7 +24,7 @@ use super::{
     groups::Checks,
     metadata, observe,
     plan::{
-        Facts, Hold, Plan, Requeue,
+        Facts, Hold, Plan, Requeue, spread,
         tasks::{self, Task},
     },
 };
@@ -37,7 +37,11 @@ pub(super) async fn run(stage: &Stage<'_>, template_hash: &str, checks: &Checks,
         observed: stage.observed,
         template_hash,
     };
-    let runner = Runner { stage, facts };
+    let runner = Runner {
+        stage,
+        facts,
+        checks,
+    };
     for task in tasks::due(
         facts,
         stage.view,
@@ -73,6 +77,7 @@ pub(super) async fn run(stage: &Stage<'_>, template_hash: &str, checks: &Checks,
 struct Runner<'a> {
     stage: &'a Stage<'a>,
     facts: Facts<'a>,
+    checks: &'a Checks,
 }
 
 impl Runner<'_> {
@@ -160,7 +165,12 @@ impl Runner<'_> {
             .await
             .map_err(self.failed("transferring leadership to", ordinal))?;
         let pod = self.facts.pod(ordinal);
-        let note = format!("pod {pod} takes over, to spread the leaders over nodes");
+        let why = match spread::is_cordoned(self.facts, view.leader_ordinal, &self.checks.cordoned)
+        {
+            true => "because the leader's node is cordoned",
+            false => "to spread the leaders over nodes",
+        };
+        let note = format!("pod {pod} takes over, {why}");
         self.tell(Reason::LeadershipTransferred, note).await;
         Ok(())
     }

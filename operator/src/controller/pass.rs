@@ -10,7 +10,7 @@ use super::{
     build::{self, mounts::BACKUP_VARIABLE},
     classes,
     converge::{self, Outcome, objection},
-    deletion, expansions, expose,
+    cordons, deletion, expansions, expose,
     groups::{self, Checks, Group},
     observe::{self, observed::Observed},
     origin,
@@ -156,6 +156,7 @@ async fn converge_all(
     }
     let unresolved = references::check(ctx, &groups).await?;
     let addresses_needed = groups::addresses_needed(&groups);
+    let cordoned = cordons::read(ctx, &groups).await;
     let tls_problem = tls
         .as_ref()
         .filter(|hold| hold.reason == Reason::TlsSecretInvalid);
@@ -165,10 +166,11 @@ async fn converge_all(
             tls_problem: tls_problem.map(|hold| hold.message.clone()),
             survey: survey.clone(),
             addresses_needed,
+            cordoned: cordoned.clone(),
             failed_expansions: expansions::failures(ctx, group).await?,
         });
     }
-    let mut plans = groups::plan_all(&mut groups);
+    let mut plans = groups::plan_all(&mut groups, &cordoned);
     if let Some(plan) = plans.iter_mut().find(|plan| plan.apply) {
         plan.also(objection(deletion::protect(ctx, &mut object).await)?);
     }

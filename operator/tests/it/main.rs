@@ -7,6 +7,7 @@ mod compaction;
 mod conditions;
 mod controller;
 mod copies;
+mod cordons;
 mod crd;
 mod docs;
 mod expose;

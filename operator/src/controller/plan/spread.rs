@@ -1,9 +1,10 @@
-//! Spreads the groups' leaders over Kubernetes nodes, one transfer at a time. Pure.
+//! Moves leaders off cordoned Kubernetes nodes, and spreads them over the others, one transfer at a
+//! time. Pure.
 //!
-//! A leader moves only to a node with at least two leaders fewer than its own. Every transfer
+//! For spreading, a leader moves only to a node with at least two leaders fewer than its own. Every transfer
 //! therefore lowers the sum of the squared counts, so transfers cannot cycle.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::ids::GroupId;
 
@@ -14,7 +15,10 @@ use crate::{controller::observe::raft_view::RaftView, labels, names::Ordinal};
 const STABLE_SECONDS: i64 = 30;
 
 /// The transfer that evens out the leaders most.
-pub(crate) fn next(groups: &[(Facts<'_>, &RaftView)]) -> Option<(GroupId, Ordinal)> {
+pub(crate) fn next(
+    groups: &[(Facts<'_>, &RaftView)],
+    cordoned: &BTreeSet<String>,
+) -> Option<(GroupId, Ordinal)> {
     let mut leaders = BTreeMap::<&str, i64>::new();
     for &(facts, view) in groups {
         *leaders
@@ -28,7 +32,7 @@ pub(crate) fn next(groups: &[(Facts<'_>, &RaftView)]) -> Option<(GroupId, Ordina
             continue;
         }
         let here = count(host(facts, view.leader_ordinal)?);
-        for ordinal in facts.ordinals().filter(|to| can_lead(facts, view, *to)) {
+        for ordinal in candidates(facts, view, cordoned) {
             transfers.push((
                 here - count(host(facts, ordinal)?),
                 facts.cluster.group,
@@ -38,6 +42,42 @@ pub(crate) fn next(groups: &[(Facts<'_>, &RaftView)]) -> Option<(GroupId, Ordina
     }
     let (gain, group, ordinal) = transfers.into_iter().max()?;
     (gain >= 2).then_some((group, ordinal))
+}
+
+/// The transfers that take leaders off cordoned nodes, each to the node with the fewest leaders.
+pub(crate) fn evacuations(
+    groups: &[(Facts<'_>, &RaftView)],
+    cordoned: &BTreeSet<String>,
+) -> Vec<(GroupId, Ordinal)> {
+    let mut hosts: Vec<_> = groups
+        .iter()
+        .map(|&(facts, view)| host(facts, view.leader_ordinal))
+        .collect();
+    let mut transfers = Vec::new();
+    for (index, &(facts, view)) in groups.iter().enumerate() {
+        if !is_cordoned(facts, view.leader_ordinal, cordoned) {
+            continue;
+        }
+        let leaders = |to: &Ordinal| hosts.iter().filter(|one| **one == host(facts, *to)).count();
+        if let Some(to) = candidates(facts, view, cordoned).min_by_key(leaders) {
+            hosts[index] = host(facts, to);
+            transfers.push((facts.cluster.group, to));
+        }
+    }
+    transfers
+}
+
+pub(crate) fn is_cordoned(facts: Facts<'_>, ordinal: Ordinal, cordoned: &BTreeSet<String>) -> bool {
+    host(facts, ordinal).is_some_and(|host| cordoned.contains(host))
+}
+
+fn candidates(
+    facts: Facts<'_>,
+    view: &RaftView,
+    cordoned: &BTreeSet<String>,
+) -> impl Iterator<Item = Ordinal> {
+    let ordinals = facts.ordinals();
+    ordinals.filter(move |to| can_lead(facts, view, *to) && !is_cordoned(facts, *to, cordoned))
 }
 
 fn host(facts: Facts<'_>, ordinal: Ordinal) -> Option<&str> {

@@ -50,7 +50,7 @@ pub(crate) enum Task {
     RecreateStatefulSet,
     /// Send the addresses of all groups to group 0.
     SetGroups(Vec<GroupAddresses>),
-    /// Transfer leadership to a pod on a Kubernetes node with fewer leaders.
+    /// Transfer leadership to a pod on another Kubernetes node.
     Spread(Ordinal),
 }
 

@@ -262,9 +262,10 @@ impl State {
             .filter(|object| {
                 wanted.iter().all(|(label, value)| {
                     object["metadata"]["labels"][label].as_str() == Some(value)
-                }) && named.iter().all(|(field, name)| {
-                    assert_eq!(field, "metadata.name", "the only field that is known");
-                    object["metadata"]["name"].as_str() == Some(name)
+                }) && named.iter().all(|(field, value)| match field.as_str() {
+                    "metadata.name" => object["metadata"]["name"].as_str() == Some(value),
+                    "spec.unschedulable" => object["spec"]["unschedulable"] == (value == "true"),
+                    _ => panic!("unknown field {field}"),
                 })
             })
             .collect();
