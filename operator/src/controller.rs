@@ -22,12 +22,12 @@ use kube::{
         watcher,
     },
 };
-use rand::Rng;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
 use crate::{context::Ctx, crd::FlowerCluster, error::Error, health::Health, labels};
+use quiet::Quiet;
 
 pub mod act;
 mod admission;
@@ -48,6 +48,7 @@ pub mod observe;
 mod origin;
 pub mod pass;
 pub mod plan;
+mod quiet;
 mod quota;
 mod references;
 mod report;
@@ -90,36 +91,32 @@ pub async fn run(
 ) {
     let client = ctx.client.clone();
     let scope = namespace.as_deref();
-    let children = || paged().labels(&format!("{}={}", labels::MANAGED_BY, labels::MANAGER));
-    let controller = Controller::new(
+    let quiet = Arc::new(Quiet::default());
+    let mut controller = Controller::new(
         scoped::<Watched>(&client, scope),
         watcher::Config::default(),
     );
     let store = controller.store();
     let backups = backups::run(Arc::clone(&ctx), scoped(&client, scope), stop.clone());
     let (cordon_changed, cordon_changes) = futures::channel::mpsc::channel(0);
+    controller = children::<StatefulSet>(controller, scoped(&client, scope), &quiet);
+    controller = children::<Service>(controller, scoped(&client, scope), &quiet);
+    controller = children::<ServiceAccount>(controller, scoped(&client, scope), &quiet);
+    controller = children::<PodDisruptionBudget>(controller, scoped(&client, scope), &quiet);
+    controller = children::<Pod>(controller, scoped(&client, scope), &quiet);
+    controller = children::<PersistentVolumeClaim>(controller, scoped(&client, scope), &quiet);
+    let [for_maps, for_nodes, for_passes] = [(); 3].map(|()| Arc::clone(&quiet));
     let loops = controller
-        .owns(scoped::<StatefulSet>(&client, scope), children())
-        .owns(scoped::<Service>(&client, scope), children())
-        .owns(scoped::<ServiceAccount>(&client, scope), children())
-        .owns(scoped::<PodDisruptionBudget>(&client, scope), children())
-        // Pods and claims belong to the StatefulSet; their label names the cluster.
-        .watches(
-            scoped::<PartialObjectMeta<Pod>>(&client, scope),
-            children(),
-            by_label,
-        )
-        .watches(
-            scoped::<PartialObjectMeta<PersistentVolumeClaim>>(&client, scope),
-            children(),
-            by_label,
-        )
         .watches(
             scoped::<PartialObjectMeta<ConfigMap>>(&client, scope),
             paged(),
-            move |map| by_bundle(&store, &map.metadata),
+            move |map| {
+                let clusters = by_bundle(&store, &map.metadata);
+                clusters.iter().for_each(|cluster| for_maps.end(cluster));
+                clusters
+            },
         )
-        .reconcile_all_on(cordon_changes)
+        .reconcile_all_on(cordon_changes.map(move |()| for_nodes.end_running()))
         .trigger_backoff(watch_retry::WatchRetry::default())
         .with_config(
             Config::default()
@@ -127,8 +124,16 @@ pub async fn run(
                 .debounce(DEBOUNCE),
         )
         .graceful_shutdown_on(async move { stop.cancelled().await })
-        .run(reconcile, error_policy, Arc::clone(&ctx));
+        .run(
+            move |object, ctx| reconcile(object, ctx, Arc::clone(&for_passes)),
+            error_policy,
+            Arc::clone(&ctx),
+        );
     let clusters = loops.for_each(|result| {
+        if let Err(LoopError::ObjectNotFound(gone)) = &result {
+            let namespace = gone.namespace.as_deref().unwrap_or_default();
+            quiet.end(&ObjectRef::new(&gone.name).within(namespace));
+        }
         note(&ctx, &health, result);
         futures::future::ready(())
     });
@@ -147,6 +152,22 @@ where
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     }
+}
+
+/// Watches the objects of one kind that carry a cluster's labels.
+fn children<K>(
+    controller: Controller<Watched>,
+    api: Api<PartialObjectMeta<K>>,
+    quiet: &Arc<Quiet>,
+) -> Controller<Watched>
+where
+    K: Resource<DynamicType = ()> + Clone + std::fmt::Debug + Send + 'static,
+{
+    let ours = paged().labels(&format!("{}={}", labels::MANAGED_BY, labels::MANAGER));
+    let quiet = Arc::clone(quiet);
+    controller.watches(api, ours, move |child| {
+        by_label(child).inspect(|cluster| quiet.end(cluster))
+    })
 }
 
 fn by_label<K>(object: PartialObjectMeta<K>) -> Option<ObjectRef<Watched>> {
@@ -172,7 +193,14 @@ fn by_bundle(store: &Store<Watched>, map: &ObjectMeta) -> Vec<ObjectRef<Watched>
 }
 
 /// Entry point of one reconciliation.
-async fn reconcile(object: Arc<Watched>, ctx: Arc<Ctx>) -> Result<Action, Error> {
+async fn reconcile(
+    object: Arc<Watched>,
+    ctx: Arc<Ctx>,
+    quiet: Arc<Quiet>,
+) -> Result<Action, Error> {
+    if let Some(pause) = quiet.dormant_for(&object) {
+        return Ok(Action::requeue(pause));
+    }
     let span = tracing::info_span!(
         "pass",
         namespace = object.namespace().unwrap_or_default(),
@@ -185,21 +213,21 @@ async fn reconcile(object: Arc<Watched>, ctx: Arc<Ctx>) -> Result<Action, Error>
         let limit = ctx.settings.pass_limit;
         // All reconciliations share one process, so a panic caused by one object must not stop the
         // others.
-        let pass = AssertUnwindSafe(pass::run(&ctx, object.meta())).catch_unwind();
+        let pass = AssertUnwindSafe(quiet.reconcile(&ctx, &object)).catch_unwind();
         let result = match tokio::time::timeout(limit, pass).await {
             Ok(ended) => ended.unwrap_or_else(|panic| Err(Error::Panicked(words(&*panic)))),
             Err(_) => Err(Error::TimedOut(limit)),
         };
         let outcome = match &result {
-            Ok(end) => end.outcome(),
+            Ok((end, _)) => end.outcome(),
             Err(error) if error.is_conflict() => "conflict",
             Err(_) => "failed",
         };
         ctx.metrics.end_pass(timer, outcome);
-        let end = result?;
+        let (_, action) = result?;
         ctx.backoff.succeeded(&uid);
         ctx.metrics.backoff(ctx.backoff.len());
-        Ok(action(&ctx, end))
+        Ok(action)
     }
     .instrument(span)
     .await
@@ -210,19 +238,6 @@ fn words(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().copied();
     let text = text.or_else(|| panic.downcast_ref::<String>().map(String::as_str));
     text.unwrap_or("no reason given").to_owned()
-}
-
-fn action(ctx: &Ctx, end: pass::End) -> Action {
-    match end {
-        pass::End::Gone => Action::await_change(),
-        pass::End::Stepped => Action::requeue(Duration::from_millis(300)),
-        // Poll even under a rejected spec, because Raft state changes trigger no watch event.
-        pass::End::Waiting | pass::End::Refused => Action::requeue(ctx.settings.poll),
-        pass::End::Settled => {
-            let jitter = rand::rng().random_range(0.8..1.2);
-            Action::requeue(ctx.settings.resync.mul_f64(jitter))
-        }
-    }
 }
 
 fn error_policy(object: Arc<Watched>, error: &Error, ctx: Arc<Ctx>) -> Action {

@@ -1,6 +1,6 @@
 //! The operator's own metrics. A cluster's series are removed when it is deleted.
 
-use std::{collections::HashMap, time::Instant};
+use std::{collections::HashMap, sync::Arc, time::Instant};
 
 use flower_api::partitions::MAX_GROUPS;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -32,7 +32,8 @@ const ERRORS: [&str; 12] = [
 const CERTIFICATE_HELP: &str = "Time for which the TLS certificate was issued.";
 const ROLES: [&str; 3] = ["voter", "learner", "unreachable"];
 
-/// All metric families.
+/// All metric families. Clones share their values.
+#[derive(Clone)]
 pub struct Metrics {
     registry: Registry,
     passes: IntCounterVec,
@@ -55,11 +56,14 @@ pub struct Metrics {
     conditions: ConditionGauges,
 }
 
+type Labels = [String; 4];
+
 /// One series for each condition of each cluster.
+#[derive(Clone)]
 struct ConditionGauges {
     family: IntGaugeVec,
     /// The label values of the series, by `namespace/name`.
-    exported: Mutex<HashMap<String, Vec<[String; 4]>>>,
+    exported: Arc<Mutex<HashMap<String, Vec<Labels>>>>,
 }
 
 impl ConditionGauges {
@@ -70,7 +74,7 @@ impl ConditionGauges {
                 "1 if a condition of the FlowerCluster is True, 0 if it is False.",
                 &["namespace", "flower_cluster", "condition", "reason"],
             )?,
-            exported: Mutex::default(),
+            exported: Arc::default(),
         })
     }
 }

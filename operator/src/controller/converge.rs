@@ -9,7 +9,7 @@ use super::{
         observed::{AppView, Observed},
         raft_view::RaftView,
     },
-    plan::{self, Facts, Hold, Plan, Step, restore},
+    plan::{self, Facts, Hold, Plan, Step, restore, tasks},
     references::Unresolved,
     validate::ValidatedCluster,
 };
@@ -21,6 +21,15 @@ pub(super) struct Outcome {
     pub acted: Acted,
     /// Returned after the status has been written, to retry with a backoff.
     pub error: Option<Error>,
+}
+
+/// Whether [`run`] would take a step or run a task.
+pub(super) fn has_work(group: &Group, plan: &Plan) -> bool {
+    let (facts, checks) = (group.facts(), group.checks.clone().unwrap_or_default());
+    let (failures, addresses) = (&checks.failed_expansions, checks.addresses_needed);
+    plan.step != Step::None
+        || restore::rejoin_step(facts, plan).is_some()
+        || !tasks::due(facts, group.view.as_ref(), plan, failures, addresses).is_empty()
 }
 
 /// Converges one group. `object` is replaced if the step saved it.

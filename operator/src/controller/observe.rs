@@ -1,5 +1,5 @@
-//! Reads the live state for one reconciliation, and makes no decisions. It never uses a cache,
-//! because stale data must not authorize the removal of a member.
+//! Reads the state for one reconciliation, and makes no decisions. Only a read-only reconciliation
+//! sees cached objects, because stale data must not authorize the removal of a member.
 
 mod bundle;
 pub mod observed;

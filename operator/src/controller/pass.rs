@@ -61,6 +61,21 @@ impl End {
 /// # Errors
 /// If a Kubernetes API request fails, or a node sends an invalid response.
 pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
+    reconcile(ctx, cached, Mode::Act).await
+}
+
+/// Like [`run`], but ends with [`End::Stepped`] before it would tell a node to do anything.
+pub(super) async fn check(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
+    reconcile(ctx, cached, Mode::Check).await
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Act,
+    Check,
+}
+
+async fn reconcile(ctx: &Ctx, cached: &ObjectMeta, mode: Mode) -> Result<End, Error> {
     let Some(object) = read(ctx, cached).await? else {
         return Ok(End::Gone);
     };
@@ -89,7 +104,7 @@ pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
     for group in &mut groups {
         group.cluster.image.clone_from(&image);
     }
-    converge_all(ctx, object, &old, groups).await
+    converge_all(ctx, object, &old, groups, mode).await
 }
 
 /// Whether the namespace is being deleted. The cluster's metrics are removed then, so that the loss
@@ -145,6 +160,7 @@ async fn converge_all(
     mut object: FlowerCluster,
     old: &FlowerClusterStatus,
     mut groups: Vec<Group>,
+    mode: Mode,
 ) -> Result<End, Error> {
     let tls = tls::reconcile(ctx, &object, &mut groups).await?;
     let survey = origin::survey(ctx, &mut groups).await;
@@ -180,6 +196,10 @@ async fn converge_all(
     };
     for hold in [tls, backup, routes].into_iter().flatten() {
         plans[0].prefer_unexpected(hold);
+    }
+    let mut planned = groups.iter().zip(&plans);
+    if mode == Mode::Check && planned.any(|(group, plan)| converge::has_work(group, plan)) {
+        return Ok(End::Stepped);
     }
     let mut outcomes = Vec::new();
     for (group, plan) in groups.iter_mut().zip(plans) {

@@ -21,6 +21,7 @@ mod origin;
 mod ownership;
 mod plan;
 mod pods;
+mod quiet;
 mod reconcile;
 mod recovery;
 mod reference;
