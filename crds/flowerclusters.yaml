@@ -70,7 +70,7 @@ spec:
                         description: A key of a ConfigMap in the same namespace.
                         properties:
                           key:
-                            description: Key under the ConfigMap's `data`.
+                            description: Key of the text under the ConfigMap's `data`, or of a gzip file under its `binaryData`.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -348,6 +348,101 @@ spec:
                     minimum: 1.0
                     nullable: true
                     type: integer
+                type: object
+              expose:
+                description: Routes to the client port from outside Kubernetes. None when absent.
+                nullable: true
+                properties:
+                  httpRoute:
+                    description: Creates the Gateway API HTTPRoute `NAME`.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the HTTPRoute.
+                        maxProperties: 64
+                        type: object
+                      hostnames:
+                        description: The host names that clients use.
+                        items:
+                          type: string
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                      parentRefs:
+                        description: The Gateways to attach to.
+                        items:
+                          description: A Gateway, or one of its listeners.
+                          properties:
+                            name:
+                              description: Name of the Gateway.
+                              type: string
+                            namespace:
+                              description: Its namespace. Defaults to that of the FlowerCluster.
+                              nullable: true
+                              type: string
+                            sectionName:
+                              description: Name of the listener. Defaults to all.
+                              nullable: true
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                    required:
+                    - hostnames
+                    - parentRefs
+                    type: object
+                  ingress:
+                    description: Creates the Ingress `NAME`.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Ingress.
+                        maxProperties: 64
+                        type: object
+                      className:
+                        description: The IngressClass. Defaults to that of the Kubernetes cluster.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      host:
+                        description: The host name that clients use.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      tlsSecretName:
+                        description: A Secret with the certificate that the proxy presents for `host`.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    required:
+                    - host
+                    type: object
+                  loadBalancer:
+                    description: Creates the LoadBalancer Service `NAME-external`.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Service.
+                        maxProperties: 64
+                        type: object
+                      sourceRanges:
+                        description: CIDR ranges that may connect, if the provider supports it. All when empty.
+                        items:
+                          type: string
+                        maxItems: 64
+                        type: array
+                    type: object
                 type: object
               groups:
                 default: 1
@@ -1272,6 +1367,25 @@ spec:
                 x-kubernetes-validations:
                 - message: set at most one of restore.time and restore.revision
                   rule: '!(has(self.time) && has(self.revision))'
+              rollout:
+                description: Rollouts that are checked and rolled back. Disabled when absent.
+                nullable: true
+                properties:
+                  image:
+                    description: |-
+                      Tries a new image on one group first, checks each member, and returns to the previous image
+                      if a check fails.
+                    nullable: true
+                    properties:
+                      timeoutSeconds:
+                        default: 600
+                        description: Time that a member gets to start and catch up, or to serve as leader, from 60 to 86400.
+                        format: int32
+                        maximum: 86400.0
+                        minimum: 60.0
+                        type: integer
+                    type: object
+                type: object
               service:
                 default:
                   type: ClusterIP
@@ -1547,6 +1661,16 @@ spec:
                 description: Forecast days until the first volume is full, as a decimal number. Absent if none is filling.
                 nullable: true
                 type: string
+              exposed:
+                description: The routes of `spec.expose` that may exist.
+                items:
+                  description: A kind of route.
+                  enum:
+                  - Ingress
+                  - HTTPRoute
+                  - LoadBalancer
+                  type: string
+                type: array
               footprint:
                 description: Memory and disk usage, rounded to 5% and updated at most once a minute.
                 nullable: true
@@ -1893,6 +2017,72 @@ spec:
                 type: integer
                 minimum: -2147483648
                 maximum: 2147483647
+              rollout:
+                description: The image rollout under `spec.rollout.image`, until it completes.
+                nullable: true
+                properties:
+                  backup:
+                    description: The name of the snapshots that were requested first.
+                    nullable: true
+                    type: string
+                  canaryGroup:
+                    description: The group that gets the image first.
+                    format: int32
+                    type: integer
+                    minimum: -2147483648
+                    maximum: 2147483647
+                  failure:
+                    description: Why the rollout failed.
+                    nullable: true
+                    type: string
+                  image:
+                    description: The new image.
+                    type: string
+                  leaderSince:
+                    description: When that term was first seen.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  leaderTerm:
+                    description: The term in which the canary group has a leader on the new image.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  phase:
+                    description: Its stage.
+                    enum:
+                    - Backup
+                    - Canary
+                    - Spreading
+                    - RolledBack
+                    - Halted
+                    type: string
+                  previousFeatureLevel:
+                    description: The highest feature level that the previous image supports.
+                    format: int32
+                    type: integer
+                    minimum: -2147483648
+                    maximum: 2147483647
+                  previousImage:
+                    description: The last image that all members ran.
+                    type: string
+                  verified:
+                    description: The pods whose state matched that of another member.
+                    items:
+                      type: string
+                    type: array
+                  waitingSince:
+                    description: When the timeout of the current check began.
+                    format: date-time
+                    nullable: true
+                    type: string
+                required:
+                - canaryGroup
+                - image
+                - phase
+                - previousFeatureLevel
+                - previousImage
+                type: object
               selector:
                 description: Selector of the pods, for the scale subresource.
                 nullable: true

@@ -203,6 +203,11 @@ reasons! {
     GroupsRegistered,
     PartitionsFailed,
     PartitionsRejected,
+    // Image rollouts
+    CheckingImage,
+    RolledBack,
+    RollbackUnsafe,
+    ImageRolledOut,
     // Routes
     ExposeFailed,
     // Hibernation
@@ -300,6 +305,7 @@ impl Reason {
                 | Self::Hibernating
                 | Self::Hibernated
                 | Self::ConfiguringTls
+                | Self::CheckingImage
                 | Self::Restoring
         )
     }

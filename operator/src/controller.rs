@@ -41,6 +41,7 @@ mod deletion;
 mod expansions;
 mod expose;
 mod groups;
+mod image_rollout;
 mod maintain;
 mod measure;
 pub mod metadata;

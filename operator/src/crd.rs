@@ -14,6 +14,7 @@ pub mod end_users;
 pub mod expose;
 pub mod generate;
 pub mod pod;
+pub mod rollout;
 pub mod security;
 pub mod settings;
 pub mod status;
@@ -102,6 +103,10 @@ pub struct FlowerClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
+
+    /// Rollouts that are checked and rolled back. Disabled when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<rollout::Rollout>,
 
     /// Image pull policy.
     #[serde(default)]

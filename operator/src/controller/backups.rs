@@ -166,7 +166,7 @@ async fn advance(
 }
 
 /// The error is a reason to wait.
-async fn request(ctx: &Ctx, group: &Group, name: String) -> Result<Job, String> {
+pub(super) async fn request(ctx: &Ctx, group: &Group, name: String) -> Result<Job, String> {
     let (admin, at) = group
         .view
         .as_ref()

@@ -12,9 +12,10 @@ use super::{
     converge::{self, Outcome, objection},
     cordons, deletion, expansions, expose,
     groups::{self, Checks, Group},
+    image_rollout,
     observe::{self, observed::Observed},
     origin,
-    plan::{Plan, Requeue, Step},
+    plan::{Plan, Requeue, Step, canary},
     references,
     report::{save, summarize, tell},
     status::{self, refused},
@@ -162,6 +163,10 @@ async fn converge_all(
     mut groups: Vec<Group>,
     mode: Mode,
 ) -> Result<End, Error> {
+    if mode == Mode::Check && image_rollout::is_backing_up(&object) {
+        return Ok(End::Stepped);
+    }
+    let rollout = image_rollout::reconcile(ctx, &mut object, &mut groups).await?;
     let tls = tls::reconcile(ctx, &object, &mut groups).await?;
     let survey = origin::survey(ctx, &mut groups).await;
     let backup = groups::postponed(&groups, BACKUP_VARIABLE, "backup")
@@ -187,6 +192,11 @@ async fn converge_all(
         });
     }
     let mut plans = groups::plan_all(&mut groups, &cordoned);
+    if let Some(rollout) = image_rollout::current(&object) {
+        for (group, plan) in groups.iter().zip(&mut plans) {
+            canary::gate((group.facts(), group.view.as_ref()), rollout, plan);
+        }
+    }
     if let Some(plan) = plans.iter_mut().find(|plan| plan.apply) {
         plan.also(objection(deletion::protect(ctx, &mut object).await)?);
     }
@@ -194,6 +204,11 @@ async fn converge_all(
         true => expose::reconcile(ctx, &mut object, &groups[0].cluster).await?,
         false => None,
     };
+    if let Some(hold) = rollout {
+        plans
+            .iter_mut()
+            .for_each(|plan| plan.prefer_unexpected(hold.clone()));
+    }
     for hold in [tls, backup, routes].into_iter().flatten() {
         plans[0].prefer_unexpected(hold);
     }

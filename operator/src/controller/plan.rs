@@ -18,6 +18,7 @@ use super::{
 use crate::{conditions::Reason, names::Ordinal};
 
 pub mod bootstrap;
+pub(super) mod canary;
 mod catch_up;
 mod compaction;
 pub mod copies;

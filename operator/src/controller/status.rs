@@ -108,7 +108,8 @@ pub(super) fn compute_all(old: &FlowerClusterStatus, all: &[Inputs<'_>]) -> Flow
             .iter()
             .any(|one| one.type_ == type_ && one.status == is)
     };
-    if inputs.plan.apply && says(Type::Ready, true) && says(Type::Progressing, false) {
+    let complete = says(Type::Ready, true) && says(Type::Progressing, false);
+    if inputs.plan.apply && complete && status.rollout.is_none() {
         // Record the image only once all pods run it, because it stays in use if the spec stops
         // naming one. Removing an image that cannot be pulled from the spec then reverts to this
         // one.

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     backup::{ArchiveStatus, RecoverableWindow, RestoreStatus},
     expose::Route,
+    rollout::RolloutStatus,
     security::TlsStatus,
 };
 
@@ -32,6 +33,9 @@ pub struct FlowerClusterStatus {
     /// Last image that was rolled out. Used when `spec.image` is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// The image rollout under `spec.rollout.image`, until it completes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<RolloutStatus>,
     /// Number of pods in all groups.
     #[serde(default)]
     pub replicas: i32,

@@ -15,6 +15,7 @@ mod fuzz;
 mod golden;
 mod groups;
 mod hibernation;
+mod image_rollout;
 mod membership;
 mod network_policy;
 mod origin;
