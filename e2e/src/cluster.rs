@@ -26,7 +26,8 @@ fn resource(kind: &str) -> ApiResource {
     let (group, version) = match kind {
         "StatefulSet" | "Deployment" | "ControllerRevision" | "ReplicaSet" => ("apps", "v1"),
         "PodDisruptionBudget" => ("policy", "v1"),
-        "NetworkPolicy" => ("networking.k8s.io", "v1"),
+        "NetworkPolicy" | "Ingress" => ("networking.k8s.io", "v1"),
+        "Gateway" | "GatewayClass" | "HTTPRoute" => ("gateway.networking.k8s.io", "v1"),
         "FlowerCluster" | "FlowerBackup" => ("flowerdb.dev", "v1alpha1"),
         "PodMonitor" | "PrometheusRule" => ("monitoring.coreos.com", "v1"),
         "Lease" => ("coordination.k8s.io", "v1"),

@@ -15,17 +15,21 @@ mod capacity;
 mod cel;
 mod conditions;
 mod copied;
+mod cordon;
 mod derived;
 mod dns_outage;
 mod drained;
 mod end_users;
 mod etcd_restored;
+mod expose;
 mod faults;
 mod group_faults;
 mod groups;
 mod grows;
 mod helm_test;
 mod hibernation;
+mod image_rollback;
+mod large_bundle;
 mod leader_killed;
 mod loaded;
 mod memory;
@@ -117,6 +121,9 @@ pub const ALL: &[Test] = &[
     refusals::TEST,
     storage_full::TEST,
     bad_image::TEST,
+    image_rollback::TEST,
+    large_bundle::TEST,
+    expose::TEST,
     adoption::TEST,
     ownership::TEST,
     admission::QUOTA,
@@ -148,6 +155,7 @@ pub const ALL: &[Test] = &[
     capacity::compaction::TEST,
     capacity::forecast::TEST,
     memory::TEST,
+    cordon::TEST,
     drained::TEST,
     node_lost::TEMPORARY,
     node_lost::PERMANENT,

@@ -84,6 +84,16 @@ impl Load {
     pub async fn attach(flower: &Flower, clients: u32, ca_file: Option<&Path>) -> Result<Self> {
         let scheme = if ca_file.is_some() { "https" } else { "http" };
         let url = format!("{scheme}://{}:{}", flower.service().await?, ports::CLIENT);
+        Self::through(flower, clients, &url, ca_file).await
+    }
+
+    /// Like [`Load::attach`], at another address than the Service's.
+    pub async fn through(
+        flower: &Flower,
+        clients: u32,
+        url: &str,
+        ca_file: Option<&Path>,
+    ) -> Result<Self> {
         let tls = ca_file.map(|file| {
             [
                 format!("--ca-file={}", file.display()),

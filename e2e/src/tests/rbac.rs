@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::{Test, backup};
+use super::{Test, backup, expose};
 use crate::cluster::{Cluster, Fixture};
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
@@ -30,6 +30,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let cluster = &fixture.cluster;
     repeat_event(&fixture).await?;
     resize(&fixture).await?;
+    add_and_remove_routes(&fixture).await?;
     // Uses the permission to write the status of a FlowerBackup. The cluster has no store.
     backup::request(&Flower::new(&fixture, "db"), "manual").await?;
     backup::reaches(&fixture, "manual", &["Failed"]).await?;
@@ -98,6 +99,16 @@ async fn resize(fixture: &Fixture) -> Result<()> {
     flower.ready(Duration::from_secs(120)).await?;
     let after = fixture.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
     ensure!(after == before, "the pod was restarted");
+    Ok(())
+}
+
+async fn add_and_remove_routes(fixture: &Fixture) -> Result<()> {
+    expose::install_gateway_api(fixture).await?;
+    let flower = Flower::new(fixture, "db");
+    for routes in [expose::all_routes(), Value::Null] {
+        flower.change(json!({"expose": routes})).await?;
+        flower.ready(Duration::from_secs(120)).await?;
+    }
     Ok(())
 }
 
