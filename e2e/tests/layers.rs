@@ -23,8 +23,8 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "operator/src",
-        "runtime controller admin context health events pki conditions error failpoint metrics \
-         backoff labels names crd amount",
+        "runtime partitions controller admin context health events pki conditions error failpoint \
+         metrics backoff labels names crd amount",
     ),
 ];
 

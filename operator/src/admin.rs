@@ -63,6 +63,17 @@ impl Connect for HttpConnect {
             trust: Some(trust),
         })
     }
+    fn transport(
+        &self,
+        tokens: &[String],
+        trust: Option<Trust>,
+    ) -> Option<Arc<dyn AdminTransport>> {
+        Some(Arc::new(HttpAdmin {
+            client: self.client.clone(),
+            tokens: tokens.to_vec(),
+            trust,
+        }))
+    }
 }
 
 struct HttpAdmin {

@@ -6,11 +6,17 @@ use k8s_openapi::{
     jiff::Timestamp,
 };
 
+pub(crate) mod kstatus;
+
 /// Types of conditions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Type {
     /// Available and not Progressing, at this generation.
     Ready,
+    /// The operator is working toward the spec. Absent otherwise.
+    Reconciling,
+    /// The spec cannot be reached until someone acts. Absent otherwise.
+    Stalled,
     /// The spec is valid and can be applied.
     Accepted,
     /// The group has a leader and accepts mutations.
@@ -46,6 +52,8 @@ impl Type {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Ready => "Ready",
+            Self::Reconciling => "Reconciling",
+            Self::Stalled => "Stalled",
             Self::Accepted => "Accepted",
             Self::Available => "Available",
             Self::Progressing => "Progressing",
@@ -210,6 +218,16 @@ reasons! {
     ImageRolledOut,
     // Routes
     ExposeFailed,
+    // FlowerPartitions
+    ClusterMissing,
+    ClusterUnavailable,
+    GroupUnavailable,
+    UnknownGroup,
+    DuplicatePartition,
+    Moving,
+    MoveFailed,
+    PartitionRecreated,
+    PartitionDeleted,
     // Hibernation
     Hibernating,
     Hibernated,

@@ -7,7 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use flower_api::{admin::AdminApi, ids::Revision, report::FailedBuildInfo};
+use flower_api::{
+    admin::AdminApi, ids::Revision, report::FailedBuildInfo, transport::AdminTransport,
+};
 use k8s_openapi::jiff::Timestamp;
 use kube::Client;
 use parking_lot::Mutex;
@@ -21,6 +23,14 @@ pub trait Connect: Send + Sync {
     /// A client that can also reach `https` endpoints.
     fn connect_tls(&self, tokens: &[String], _trust: Trust) -> Arc<dyn AdminApi> {
         self.connect(tokens)
+    }
+    /// A transport for the routes that [`AdminApi`] lacks. FlowerPartitions need one.
+    fn transport(
+        &self,
+        _tokens: &[String],
+        _trust: Option<Trust>,
+    ) -> Option<Arc<dyn AdminTransport>> {
+        None
     }
 }
 

@@ -13,6 +13,7 @@ pub mod capacity;
 pub mod end_users;
 pub mod expose;
 pub mod generate;
+pub mod partition;
 pub mod pod;
 pub mod rollout;
 pub mod security;

@@ -1,6 +1,6 @@
-//! The Kubernetes operator for FlowerCluster and FlowerBackup resources: a library with a thin
-//! binary. `controller` implements reconciliation, with its pure decisions in
-//! `controller::{validate, plan, build}`. `runtime` is the process around it.
+//! The Kubernetes operator: a library with a thin binary. `controller` reconciles FlowerClusters
+//! and FlowerBackups, with its pure decisions in `controller::{validate, plan, build}`, and
+//! `partitions` reconciles FlowerPartitions. `runtime` is the process around them.
 #![forbid(unsafe_code)]
 
 pub mod admin;
@@ -17,6 +17,7 @@ mod health;
 pub mod labels;
 pub mod metrics;
 pub mod names;
+pub mod partitions;
 pub mod pki;
 pub mod runtime;
 

@@ -66,9 +66,13 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [flowerdb.dev]
   resources: [flowerbackups]
   verbs: [list, watch]
-# Write the status of both kinds.
+# Reconcile FlowerPartitions. Patch is for the finalizer.
 - apiGroups: [flowerdb.dev]
-  resources: [flowerclusters/status, flowerbackups/status]
+  resources: [flowerpartitions]
+  verbs: [list, watch, patch]
+# Write the status of all three kinds.
+- apiGroups: [flowerdb.dev]
+  resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status]
   verbs: [update]
 # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
 # it, without its pods, when the claim template changes.

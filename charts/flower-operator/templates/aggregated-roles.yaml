@@ -11,11 +11,11 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
     verbs: [get, list, watch]
   {{- if ne $role "view" }}
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale, flowerbackups]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions]
     verbs: [create, update, patch, delete, deletecollection]
   {{- end }}
 {{- end }}

@@ -6,7 +6,7 @@
 use kube::CustomResourceExt;
 use serde_json::Value;
 
-use super::{FlowerCluster, backup::FlowerBackup};
+use super::{FlowerCluster, backup::FlowerBackup, partition::FlowerPartition};
 
 /// The post-processed FlowerCluster CRD.
 pub fn flower_clusters() -> Value {
@@ -39,8 +39,9 @@ pub fn flower_clusters() -> Value {
 /// All CRDs as YAML documents, each changed by `edit`.
 fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_yaml_ng::Error> {
     let backups = serde_json::to_value(FlowerBackup::crd()).expect("a CRD is JSON");
+    let partitions = serde_json::to_value(FlowerPartition::crd()).expect("a CRD is JSON");
     let mut texts = Vec::new();
-    for mut crd in [flower_clusters(), clean(backups)] {
+    for mut crd in [flower_clusters(), clean(backups), clean(partitions)] {
         edit(&mut crd);
         texts.push(serde_yaml_ng::to_string(&crd)?);
     }

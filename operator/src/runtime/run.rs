@@ -22,6 +22,7 @@ use crate::{
     crd::FlowerCluster,
     events::Events,
     metrics::Metrics,
+    partitions,
 };
 
 use super::web::{self, Health};
@@ -169,8 +170,10 @@ async fn lead(
                 stop.clone(),
             )
         }));
+        let tenants = |namespace| partitions::run(Arc::clone(ctx), namespace);
         tokio::select! {
             _ = controllers => Ok(()),
+            _ = join_all(namespaces.iter().cloned().map(tenants)) => Ok(()),
             error = probe(&ctx.client, &namespaces, health) => Err(error),
         }
     };

@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, fs, path::PathBuf};
 
 use serde_json::json;
 
-use super::support::world::World;
+use super::support::{
+    tenants::{self, Fleet},
+    world::World,
+};
 
 /// The dashboards, with the number of queries that each has at least.
 const DASHBOARDS: [(&str, usize); 3] = [("cluster", 21), ("footprint", 21), ("tenants", 9)];
@@ -149,7 +152,7 @@ fn permission_of(method: &str, path: &str) -> Option<(String, String, String)> {
     Some((group.to_owned(), resource, verb.to_owned()))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_role_allows_the_operators_requests_and_little_more() {
     let mut world = World::sizable(
         json!({ "replicas": 5, "networkPolicy": {}, "app": { "bundle": { "configMapKeyRef": { "name": "a", "key": "b" } } } })).await;
@@ -181,7 +184,12 @@ async fn the_role_allows_the_operators_requests_and_little_more() {
     world.edit(|spec| spec["expose"] = json!(null));
     world.settle().await;
     super::backup::request(&world, "manual").await;
-    let log = world.api.take_log();
+    let fleet = Fleet::start(world).await;
+    fleet.declare("acme", json!({ "deletionPolicy": "Delete" }));
+    tenants::wait(3).await;
+    fleet.delete("acme");
+    tenants::wait(3).await;
+    let log = fleet.world.api.take_log();
     let role = role();
     let called: BTreeSet<_> = log
         .iter()

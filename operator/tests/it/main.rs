@@ -20,6 +20,7 @@ mod membership;
 mod network_policy;
 mod origin;
 mod ownership;
+mod partitions;
 mod plan;
 mod pods;
 mod quiet;

@@ -38,17 +38,19 @@ fn fields(schema: &serde_json::Value, path: &str, out: &mut Vec<String>) {
 
 #[test]
 fn every_field_of_the_spec_is_in_the_reference() {
-    let crd = &documents("crds/flowerclusters.yaml")[0];
-    let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-    let mut all = Vec::new();
-    fields(schema, "", &mut all);
-    assert!(all.len() > 30, "{all:?}");
-    let reference = read("docs/reference/flowercluster.md");
-    for field in all {
-        assert!(
-            reference.contains(&format!("| `{field}` |")),
-            "{field} is not in the reference"
-        );
+    for crd in documents("crds/flowerclusters.yaml") {
+        let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+        let kind = crd["spec"]["names"]["singular"].as_str().unwrap();
+        let mut all = Vec::new();
+        fields(schema, "", &mut all);
+        assert!(!all.is_empty(), "{kind}");
+        let reference = read(&format!("docs/reference/{kind}.md"));
+        for field in all {
+            assert!(
+                reference.contains(&format!("| `{field}` |")),
+                "{field} is not in the reference of {kind}"
+            );
+        }
     }
 }
 

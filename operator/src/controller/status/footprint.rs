@@ -120,7 +120,7 @@ fn summary(resident: Option<i64>, stored: i64) -> String {
     }
 }
 
-fn short(bytes: i64) -> String {
+pub(crate) fn short(bytes: i64) -> String {
     const UNITS: [&str; 5] = ["B", "KiB", "MiB", "GiB", "TiB"];
     let mut unit = 0;
     let mut tenths = bytes.saturating_mul(10);

@@ -250,7 +250,7 @@ impl State {
         let (group, plural) = key.rsplit_once('/').unwrap_or(("", key));
         let everywhere = format!("{group}/namespaces/");
         let of_plural = format!("/{plural}");
-        let items: Vec<Value> = self
+        let items: Vec<&Value> = self
             .objects
             .iter()
             .filter(|(at, _)| {
@@ -258,12 +258,13 @@ impl State {
                 let anywhere = at.starts_with(&everywhere) && collection.ends_with(&of_plural);
                 collection == key || anywhere
             })
-            .map(|(_, object)| object.clone())
+            .map(|(_, object)| object)
             .filter(|object| {
                 wanted.iter().all(|(label, value)| {
                     object["metadata"]["labels"][label].as_str() == Some(value)
                 }) && named.iter().all(|(field, value)| match field.as_str() {
                     "metadata.name" => object["metadata"]["name"].as_str() == Some(value),
+                    "spec.partitionName" => object["spec"]["partitionName"] == *value,
                     "spec.unschedulable" => object["spec"]["unschedulable"] == (value == "true"),
                     _ => panic!("unknown field {field}"),
                 })
@@ -378,6 +379,10 @@ impl State {
         let uid = &sent["metadata"]["uid"];
         if !uid.is_null() && *uid != object["metadata"]["uid"] {
             return failure(409, "Conflict", "another object of this name");
+        }
+        let seen = &sent["metadata"]["resourceVersion"];
+        if !seen.is_null() && *seen != object["metadata"]["resourceVersion"] {
+            return failure(409, "Conflict", "the object has been modified");
         }
         let templates = "/spec/volumeClaimTemplates";
         if object

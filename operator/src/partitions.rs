@@ -1,0 +1,121 @@
+//! The FlowerPartition controller. Two watches fill a cache, and one worker per FlowerCluster
+//! compares that cluster's declared partitions with a single list from its nodes. At rest it
+//! therefore sends no request to the API server, however many partitions there are.
+
+use std::{convert::Infallible, fmt::Debug, pin::pin, sync::Arc};
+
+use futures::{Stream, StreamExt};
+use kube::{
+    Api, Resource,
+    api::ListParams,
+    core::{DeserializeGuard, NamespaceResourceScope},
+    runtime::watcher::{self, Event, watcher},
+};
+use serde::de::DeserializeOwned;
+
+use crate::{
+    context::Ctx,
+    crd::{FlowerCluster, partition::FlowerPartition},
+};
+
+mod act;
+mod cache;
+mod client;
+mod declared;
+mod listing;
+mod objects;
+mod plan;
+mod retries;
+mod status;
+mod worker;
+
+use cache::Cache;
+
+/// Objects per page of a list. Only one page of whole objects is in memory at a time.
+const PAGE_SIZE: u32 = 100;
+
+/// Runs the controller for one namespace, or for all. It may be dropped at any point, because
+/// every step can be repeated.
+pub async fn run(ctx: Arc<Ctx>, namespace: Option<String>) -> Infallible {
+    let namespace = namespace.as_deref();
+    loop {
+        wait_for_crd(&ctx, namespace).await;
+        serve(&ctx, namespace).await;
+    }
+}
+
+/// Returns once FlowerPartitions can be listed, and logs each distinct obstacle once.
+async fn wait_for_crd(ctx: &Ctx, namespace: Option<&str>) {
+    let api: Api<FlowerPartition> = scoped(ctx, namespace);
+    let one = ListParams::default().limit(1);
+    let mut logged = String::new();
+    while let Err(error) = api.list_metadata(&one).await {
+        let why = if is_missing(&error) {
+            "the FlowerPartition CRD is not installed; upgrade the chart flower-crds".to_owned()
+        } else {
+            format!("FlowerPartitions cannot be listed: {error}")
+        };
+        if why != logged {
+            tracing::warn!("{why}. FlowerClusters and FlowerBackups are still reconciled");
+            logged = why;
+        }
+        tokio::time::sleep(ctx.settings.resync).await;
+    }
+}
+
+/// Feeds the cache, and through it the workers, until the CRD is removed.
+async fn serve(ctx: &Arc<Ctx>, namespace: Option<&str>) {
+    let mut cache = Cache::new(Arc::clone(ctx));
+    let mut clusters = pin!(watch::<FlowerCluster>(ctx, namespace));
+    let mut partitions = pin!(watch::<FlowerPartition>(ctx, namespace));
+    loop {
+        let result = tokio::select! {
+            Some(event) = clusters.next() => event.map(|event| cache.cluster_event(event)),
+            Some(event) = partitions.next() => event.map(|event| cache.partition_event(event)),
+        };
+        match result {
+            Ok(()) => {}
+            Err(
+                watcher::Error::InitialListFailed(error) | watcher::Error::WatchStartFailed(error),
+            ) if is_missing(&error) => return,
+            Err(error) => {
+                tracing::warn!(%error, "a watch of the FlowerPartition controller failed");
+                ctx.metrics.watch_error();
+            }
+        }
+    }
+}
+
+/// An endless watch that pauses after each error.
+fn watch<K>(
+    ctx: &Ctx,
+    namespace: Option<&str>,
+) -> impl Stream<Item = watcher::Result<Event<DeserializeGuard<K>>>> + Send + use<K>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+    K: Clone + DeserializeOwned + Debug + Send + 'static,
+{
+    let pause = ctx.settings.poll;
+    let config = watcher::Config::default().page_size(PAGE_SIZE);
+    watcher(scoped::<DeserializeGuard<K>>(ctx, namespace), config).then(move |event| async move {
+        if event.is_err() {
+            tokio::time::sleep(pause).await;
+        }
+        event
+    })
+}
+
+fn scoped<K>(ctx: &Ctx, namespace: Option<&str>) -> Api<K>
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+{
+    match namespace {
+        Some(namespace) => Api::namespaced(ctx.client.clone(), namespace),
+        None => Api::all(ctx.client.clone()),
+    }
+}
+
+/// For an unknown resource, the API server may respond with plain text instead of a reason.
+fn is_missing(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.code == 404)
+}

@@ -1,0 +1,136 @@
+//! A client for the partition routes of one node. Any node serves them for its whole cluster.
+
+use std::sync::Arc;
+
+use flower_api::{
+    admin::{AdminApi, AdminError, Endpoint},
+    ids::GroupId,
+    partitions::{Create, Delete, Move, Placement, Quota, QuotaSet, SetQuota, TenantList, path},
+    tokens,
+    transport::{AdminRequest, AdminTransport, Patience},
+};
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::api::ListParams;
+use serde::{Serialize, de::DeserializeOwned};
+
+use super::{declared::Cluster, listing::Listing, objects::Objects};
+use crate::{context::Trust, controller::observe::observed::PodView, labels, pki::Pki};
+
+/// Pods to choose from. In name order they span at least two groups.
+const CANDIDATES: u32 = 16;
+
+/// A node's address and the credentials for it.
+#[derive(Clone)]
+pub(super) struct Client {
+    transport: Arc<dyn AdminTransport>,
+    at: Endpoint,
+}
+
+impl Client {
+    /// Finds a ready pod of the cluster that responds. The error says why there is none.
+    pub async fn connect(objects: &Objects, cluster: &Cluster) -> Result<Self, String> {
+        let selector = labels::text(&labels::selector(&cluster.name));
+        let params = ListParams::default().labels(&selector).limit(CANDIDATES);
+        let pods = objects.api::<Pod>().list(&params).await;
+        let pods = pods.map_err(|error| format!("its pods cannot be listed: {error}"))?;
+        let pods: Vec<PodView> = pods.iter().map(PodView::of).collect();
+        let transport = transport(objects, cluster, pods.iter().any(|pod| pod.tls)).await?;
+        let mut why = "no pod is ready".to_owned();
+        for pod in pods {
+            let Some(at) = pod.endpoint().filter(|_| pod.serves()) else {
+                continue;
+            };
+            let transport = Arc::clone(&transport);
+            let client = Self { transport, at };
+            match client.verify(cluster).await {
+                Ok(()) => return Ok(client),
+                Err(error) => why = error,
+            }
+        }
+        Err(why)
+    }
+
+    /// Checks that the address still belongs to the cluster. Another one may accept the same token.
+    pub async fn verify(&self, cluster: &Cluster) -> Result<(), String> {
+        let identity = self.transport.as_ref().identity(&self.at).await;
+        let identity = identity.map_err(|error| error.to_string())?;
+        if identity.cluster.is_none() || identity.cluster != cluster.id {
+            return Err(format!("{} is not one of its members", identity.name));
+        }
+        Ok(())
+    }
+
+    pub async fn list(&self) -> Result<Listing, AdminError> {
+        let request = AdminRequest {
+            patience: Patience::Long,
+            ..AdminRequest::get(path::PARTITIONS)
+        };
+        let response = self.transport.exchange(&self.at, request).await?;
+        response.decoded::<TenantList>(&self.at).map(Listing::of)
+    }
+
+    pub async fn create(
+        &self,
+        name: &str,
+        group: Option<GroupId>,
+    ) -> Result<Placement, AdminError> {
+        let call = Create {
+            name: name.to_owned(),
+            group,
+            for_import: false,
+        };
+        self.post(path::PARTITIONS, call).await
+    }
+
+    pub async fn set_quota(&self, name: &str, quota: Quota) -> Result<QuotaSet, AdminError> {
+        self.post(path::QUOTA, SetQuota::new(name, quota)).await
+    }
+
+    /// Starts a move. One that takes more than a few seconds continues after `partition-moving`.
+    pub async fn relocate(&self, name: &str, group: GroupId) -> Result<Placement, AdminError> {
+        let name = name.to_owned();
+        self.post(path::MOVE, Move { name, group }).await
+    }
+
+    pub async fn delete(&self, name: &str) -> Result<Placement, AdminError> {
+        let (name, confirm) = (name.to_owned(), name.to_owned());
+        self.post(path::DELETE, Delete { name, confirm }).await
+    }
+
+    async fn post<T: DeserializeOwned>(
+        &self,
+        path: &'static str,
+        call: impl Serialize,
+    ) -> Result<T, AdminError> {
+        let request = AdminRequest::with(&self.at, path, Patience::Long, &call)?;
+        let response = self.transport.exchange(&self.at, request).await?;
+        response.decoded(&self.at)
+    }
+}
+
+async fn transport(
+    objects: &Objects,
+    cluster: &Cluster,
+    tls: bool,
+) -> Result<Arc<dyn AdminTransport>, String> {
+    let name = &cluster.auth_secret;
+    let data = secret(objects, name).await?.data.unwrap_or_default();
+    let text = data.get("admin").map(|one| String::from_utf8_lossy(&one.0));
+    let tokens = tokens::parse(&text.unwrap_or_default())
+        .map_err(|why| format!("key 'admin' of Secret {name} {why}"))?;
+    let mut trust = None;
+    if tls {
+        let secret = secret(objects, &cluster.name.pki_secret()).await?;
+        trust = Pki::read(&secret).map(|pki| Trust {
+            ca_bundle: pki.identity.ca_bundle,
+            server_name: cluster.name.server_name(&objects.key.namespace),
+        });
+    }
+    let transport = objects.ctx.connect.transport(&tokens, trust);
+    transport.ok_or_else(|| "this admin client does not support partitions".to_owned())
+}
+
+async fn secret(objects: &Objects, name: &str) -> Result<Secret, String> {
+    let secret = objects.api::<Secret>().get(name).await;
+    secret.map_err(|error| format!("Secret {name} cannot be read: {error}"))
+}

@@ -1,0 +1,308 @@
+//! The partition routes of the fake nodes, and a harness that runs the FlowerPartition controller
+//! against them.
+
+use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use flower_api::{
+    admin::{self, AdminApi, AdminError, Endpoint},
+    partitions::{Quota, SetQuota, Usage, code, path},
+    transport::{AdminRequest, AdminResponse, AdminTransport},
+    wire,
+};
+use flower_operator::{
+    context::{Connect, Trust},
+    partitions,
+};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use tokio::{task::JoinHandle, time::sleep};
+
+use super::{admin::refuse, fake::Fake, world::World};
+
+/// One partition on the nodes.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Partition {
+    pub group: u32,
+    pub moving_to: Option<u32>,
+    pub quota: Quota,
+    pub usage: Usage,
+}
+
+/// The partitions of the fake cluster.
+#[derive(Debug, Default)]
+pub struct Catalog {
+    pub partitions: BTreeMap<String, Partition>,
+    /// Groups that do not respond.
+    pub down: Vec<u32>,
+    /// Moves last until the test ends them.
+    pub slow_moves: bool,
+    /// The nodes predate quotas.
+    pub released: bool,
+    /// The call that makes `log` this long is executed, but never answered.
+    pub hang_at: Option<usize>,
+    /// Mutating calls, in order.
+    pub log: Vec<String>,
+    /// Number of lists served.
+    pub lists: usize,
+}
+
+impl Catalog {
+    fn list(&mut self) -> Value {
+        self.lists += 1;
+        let mut rows = Vec::new();
+        for (name, one) in &self.partitions {
+            let states = match one.moving_to {
+                Some(to) => vec![(to, "incoming"), (one.group, "outgoing")],
+                None => vec![(one.group, "active")],
+            };
+            for (group, state) in states {
+                if !self.down.contains(&group) {
+                    let usage = (!self.released).then_some(one.usage);
+                    rows.push(json!({
+                        "name": name, "group": group, "state": state, "deployment": null,
+                        "quota": one.quota, "usage": usage,
+                    }));
+                }
+            }
+        }
+        json!({ "partitions": rows, "unavailable": self.down })
+    }
+
+    fn change(&mut self, route: &str, call: Value) -> Result<Value, AdminError> {
+        let name = call["name"].as_str().expect("a name").to_owned();
+        let wanted = call["group"].as_u64().map(|group| group as u32);
+        let verb = route.rsplit('/').next().expect("a route");
+        let verb = verb.replace("partitions", "create");
+        self.log.push(format!("{verb} {name}"));
+        let new = route == path::PARTITIONS && !self.partitions.contains_key(&name);
+        if new {
+            let partition = Partition {
+                group: wanted.unwrap_or(0),
+                ..Partition::default()
+            };
+            self.partitions.insert(name.clone(), partition);
+        }
+        let one = self.partitions.get_mut(&name);
+        let one = one.ok_or_else(|| refuse(wire::code::UNKNOWN_PARTITION, "it does not exist"))?;
+        let group = wanted.unwrap_or(one.group);
+        if self.down.contains(&one.group) || self.down.contains(&group) {
+            return Err(refuse(code::GROUP_UNAVAILABLE, "no node responded"));
+        }
+        match route {
+            path::QUOTA => {
+                let call: SetQuota = serde_json::from_value(call).expect("a quota");
+                one.quota = call.quota();
+            }
+            path::MOVE if self.slow_moves => {
+                one.moving_to = wanted;
+                return Err(refuse(code::MOVING, "1 batch copied"));
+            }
+            path::MOVE => one.group = group,
+            path::DELETE => {
+                assert_eq!(call["confirm"], name);
+                self.partitions.remove(&name);
+            }
+            _ => assert_eq!(route, path::PARTITIONS),
+        }
+        let changed = new || route != path::PARTITIONS;
+        Ok(json!({ "name": name, "group": group, "changed": changed }))
+    }
+}
+
+#[derive(Clone)]
+struct Nodes {
+    members: Fake,
+    catalog: Arc<Mutex<Catalog>>,
+}
+
+impl Connect for Nodes {
+    fn connect(&self, tokens: &[String]) -> Arc<dyn AdminApi> {
+        self.members.connect(tokens)
+    }
+    fn transport(&self, _: &[String], _: Option<Trust>) -> Option<Arc<dyn AdminTransport>> {
+        Some(Arc::new(self.clone()))
+    }
+}
+
+#[async_trait]
+impl AdminTransport for Nodes {
+    async fn exchange(
+        &self,
+        at: &Endpoint,
+        request: AdminRequest,
+    ) -> Result<AdminResponse, AdminError> {
+        let identity = self.members.identity(at).await?;
+        let response = match request.body {
+            None if request.path == admin::path::IDENTITY => json!(identity),
+            None => self.catalog.lock().list(),
+            Some(body) => {
+                let (result, hangs) = {
+                    let mut catalog = self.catalog.lock();
+                    let call = serde_json::from_slice(&body).expect("JSON");
+                    let result = catalog.change(request.path, call);
+                    (result, catalog.hang_at == Some(catalog.log.len()))
+                };
+                if hangs {
+                    std::future::pending::<()>().await;
+                }
+                result?
+            }
+        };
+        let body = response.to_string().into_bytes();
+        Ok(AdminResponse { status: 200, body })
+    }
+}
+
+/// A cluster with a running FlowerPartition controller. Tests reconcile the FlowerCluster by hand.
+pub struct Fleet {
+    pub world: World,
+    pub catalog: Arc<Mutex<Catalog>>,
+    controller: Option<JoinHandle<Infallible>>,
+}
+
+impl Fleet {
+    /// A ready cluster of single-replica groups.
+    pub async fn with_groups(groups: u32) -> Self {
+        let mut world = World::new(json!({ "replicas": 1 }));
+        (1..groups).for_each(|_| world.add_group());
+        world.settle().await;
+        Self::start(world).await
+    }
+
+    pub async fn start(mut world: World) -> Self {
+        let catalog = Arc::<Mutex<Catalog>>::default();
+        let nodes = Nodes {
+            members: world.nodes.clone(),
+            catalog: Arc::clone(&catalog),
+        };
+        Arc::get_mut(&mut world.ctx).expect("the one owner").connect = Arc::new(nodes);
+        let mut fleet = Self {
+            world,
+            catalog,
+            controller: None,
+        };
+        fleet.restart().await;
+        fleet
+    }
+
+    /// Kills the controller wherever it is.
+    pub fn kill(&mut self) {
+        if let Some(controller) = self.controller.take() {
+            controller.abort();
+        }
+    }
+
+    pub async fn restart(&mut self) {
+        self.kill();
+        let run = partitions::run(Arc::clone(&self.world.ctx), None);
+        self.controller = Some(tokio::spawn(run));
+        // The fake API server sends a watch only the changes after its start.
+        sleep(Duration::from_millis(50)).await;
+    }
+
+    /// Creates a FlowerPartition of the cluster, unless `spec` names another.
+    pub fn declare(&self, name: &str, mut spec: Value) {
+        if spec["clusterName"].is_null() {
+            spec["clusterName"] = json!(super::world::NAME);
+        }
+        let object = json!({
+            "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerPartition",
+            "metadata": { "name": name, "namespace": "shop" }, "spec": spec,
+        });
+        self.world.api.put(&key(name), object);
+    }
+
+    pub fn edit(&self, name: &str, field: &str, value: Value) {
+        self.world
+            .change(&key(name), |object| object["spec"][field] = value);
+    }
+
+    /// Deletes a FlowerPartition as the API server does, which waits for finalizers.
+    pub fn delete(&self, name: &str) {
+        if self.is_held(name) {
+            self.world.change(&key(name), |object| {
+                object["metadata"]["deletionTimestamp"] = json!("2026-01-03T00:00:00Z");
+            });
+        } else {
+            self.world.delete(&key(name));
+        }
+    }
+
+    pub fn object(&self, name: &str) -> Value {
+        self.world.api.get(&key(name)).expect("the FlowerPartition")
+    }
+
+    /// Whether a FlowerPartition has a finalizer.
+    pub fn is_held(&self, name: &str) -> bool {
+        self.object(name)["metadata"]["finalizers"][0].is_string()
+    }
+
+    /// The state, and the reason of `Ready`, at the current generation.
+    pub fn summary(&self, name: &str) -> String {
+        let object = self.object(name);
+        let status = &object["status"];
+        assert_eq!(
+            status["observedGeneration"], object["metadata"]["generation"],
+            "{object}"
+        );
+        let text = |value: &Value| value.as_str().expect("text").to_owned();
+        assert_eq!(status["conditions"][0]["type"], "Ready");
+        let reason = text(&status["conditions"][0]["reason"]);
+        format!("{} {reason}", text(&status["state"]))
+    }
+
+    /// Adds a partition directly on the nodes.
+    pub fn create(&self, name: &str, group: u32, stored_bytes: u64) {
+        let mut partition = Partition {
+            group,
+            ..Partition::default()
+        };
+        partition.usage.stored_bytes = Some(stored_bytes);
+        let mut catalog = self.catalog.lock();
+        catalog.partitions.insert(name.to_owned(), partition);
+    }
+
+    pub fn partition(&self, name: &str) -> Option<Partition> {
+        self.catalog.lock().partitions.get(name).cloned()
+    }
+
+    /// Changes a partition directly on the nodes.
+    pub fn alter(&self, name: &str, change: impl FnOnce(&mut Partition)) {
+        let mut catalog = self.catalog.lock();
+        change(catalog.partitions.get_mut(name).expect("the partition"));
+    }
+
+    /// The mutating calls so far.
+    pub fn calls(&self) -> Vec<String> {
+        self.catalog.lock().log.clone()
+    }
+
+    /// The reasons and notes of the events that mention a partition.
+    pub fn events(&self) -> Vec<String> {
+        let state = self.world.api.0.lock();
+        let events = state.objects.iter();
+        events
+            .filter(|(key, _)| key.starts_with("events.k8s.io/"))
+            .filter_map(|(_, event)| Some((event["reason"].as_str()?, event["note"].as_str()?)))
+            .filter(|(_, note)| note.contains("partition '"))
+            .map(|(reason, note)| format!("{reason}: {note}"))
+            .collect()
+    }
+}
+
+impl Drop for Fleet {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// Key of a FlowerPartition.
+pub fn key(name: &str) -> String {
+    format!("flowerdb.dev/v1alpha1/namespaces/shop/flowerpartitions/{name}")
+}
+
+/// Lets the controller run.
+pub async fn wait(seconds: u64) {
+    sleep(Duration::from_secs(seconds)).await;
+}
