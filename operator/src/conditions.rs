@@ -251,6 +251,9 @@ reasons! {
     SourceUnknown,
     SourceActive,
     RestoreWarning,
+    BackupPending,
+    BackupRunning,
+    BackupFailed,
     // Available and QuorumAtRisk
     MajorityBehind,
     // ReferencesResolved, and the hold

@@ -49,7 +49,7 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
     doc = "A replicated Flower database: its size, its resources and the application that it runs.",
     scale(
         spec_replicas_path = ".spec.replicas",
-        status_replicas_path = ".status.replicas",
+        status_replicas_path = ".status.replicasPerGroup",
         label_selector_path = ".status.selector"
     ),
     printcolumn(
@@ -68,11 +68,11 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
     printcolumn(name = "Footprint", type_ = "string", json_path = ".status.footprint.summary"),
     printcolumn(name = "Storage", type_ = "string", json_path = ".status.storage"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Waits", type_ = "string", json_path = ".status.plan.hold"),
     printcolumn(
-        name = "Waits",
+        name = "Backup",
         type_ = "string",
-        json_path = ".status.plan.hold",
-        priority = "1"
+        json_path = ".status.conditions[?(@.type==\"Archiving\")].reason"
     ),
     validation = Rule::new("size(self.metadata.name) <= 40")
         .message("metadata.name may have at most 40 characters: pods and Services are named after it"),

@@ -690,7 +690,7 @@ fields!(flower_operator::crd::backup::FlowerBackupSpec { cluster_name: _ });
 fields!(flower_operator::crd::backup::FlowerBackup { metadata: _, spec: _, status: _ });
 members!(flower_operator::crd::backup::FlowerBackup { new });
 variants!(flower_operator::crd::backup::BackupPhase { E::Pending | E::Running | E::Completed | E::Failed });
-fields!(flower_operator::crd::backup::FlowerBackupStatus { phase: _, message: _, cluster_id: _, started_at: _, completed_at: _, groups: _ });
+fields!(flower_operator::crd::backup::FlowerBackupStatus { phase: _, message: _, cluster_id: _, started_at: _, completed_at: _, groups: _, .. }); // Extended in 0.2.0.
 fields!(flower_operator::crd::backup::GroupSnapshot { group: _, time: _, revision: _, bytes: _ });
 items!(flower_operator::crd::capacity { AutoGrow CatchUp Compaction });
 fields!(flower_operator::crd::capacity::CatchUp { enabled: _, lag_entries: _, lag_bytes: _ });

@@ -24,6 +24,7 @@ use super::{
     status::{backup::time, refused},
 };
 use crate::{
+    conditions::{Reason, kstatus::Progress},
     context::Ctx,
     crd::{
         FlowerCluster,
@@ -61,10 +62,17 @@ fn ended(phase: BackupPhase) -> bool {
     matches!(phase, BackupPhase::Completed | BackupPhase::Failed)
 }
 
+/// Whether nothing is left to write. A backup that failed under an older release lacks `Stalled`,
+/// without which kstatus takes it for a success.
+fn finished(backup: &FlowerBackup) -> bool {
+    backup.status.as_ref().is_some_and(|one| match one.phase {
+        BackupPhase::Failed => !one.conditions.is_empty(),
+        phase => ended(phase),
+    })
+}
+
 /// Keeps finished FlowerBackups, which pile up, out of the cache.
 fn unfinished(event: Event<FlowerBackup>) -> Option<Event<FlowerBackup>> {
-    let finished =
-        |backup: &FlowerBackup| backup.status.as_ref().is_some_and(|one| ended(one.phase));
     match event {
         Event::InitApply(backup) if finished(&backup) => None,
         Event::Apply(backup) if finished(&backup) => Some(Event::Delete(backup)),
@@ -77,19 +85,26 @@ fn unfinished(event: Event<FlowerBackup>) -> Option<Event<FlowerBackup>> {
 /// # Errors
 /// If a Kubernetes API request fails.
 pub async fn reconcile(backup: Arc<FlowerBackup>, ctx: Arc<Ctx>) -> Result<Action, Error> {
-    let mut status = backup.status.clone().unwrap_or_default();
-    if ended(status.phase) {
+    if finished(&backup) {
         return Ok(Action::await_change());
     }
-    status.message = advance(&ctx, &backup, &mut status).await?;
-    let now = format!("{:.3}", (ctx.now)());
-    if status.phase != BackupPhase::Pending {
-        status.started_at.get_or_insert(now.clone());
+    let mut status = backup.status.clone().unwrap_or_default();
+    if !ended(status.phase) {
+        status.message = advance(&ctx, &backup, &mut status).await?;
+        let now = format!("{:.3}", (ctx.now)());
+        if status.phase != BackupPhase::Pending {
+            status.started_at.get_or_insert(now.clone());
+        }
+        status.completed_at = ended(status.phase).then_some(now);
     }
-    status.completed_at = ended(status.phase).then_some(now);
-    let pause = match status.phase {
-        BackupPhase::Running => ctx.settings.poll,
-        _ => ctx.settings.resync,
+    let generation = backup.metadata.generation.unwrap_or_default();
+    status.observed_generation = Some(generation);
+    let done = "every group's snapshot is in the store";
+    progress(&status).write_with_ready(done, &mut status.conditions, generation, (ctx.now)());
+    let next = match status.phase {
+        BackupPhase::Pending => Action::requeue(ctx.settings.resync),
+        BackupPhase::Running => Action::requeue(ctx.settings.poll),
+        BackupPhase::Completed | BackupPhase::Failed => Action::await_change(),
     };
     if backup.status.as_ref() != Some(&status) {
         let api: Api<FlowerBackup> =
@@ -106,7 +121,17 @@ pub async fn reconcile(backup: Arc<FlowerBackup>, ctx: Arc<Ctx>) -> Result<Actio
                 format!("FlowerBackup {name}"),
             ))?;
     }
-    Ok(Action::requeue(pause))
+    Ok(next)
+}
+
+fn progress(status: &FlowerBackupStatus) -> Progress {
+    let message = status.message.clone().unwrap_or_default();
+    match status.phase {
+        BackupPhase::Pending => Progress::Reconciling(Reason::BackupPending, message),
+        BackupPhase::Running => Progress::Reconciling(Reason::BackupRunning, message),
+        BackupPhase::Completed => Progress::Done,
+        BackupPhase::Failed => Progress::Stalled(Reason::BackupFailed, message),
+    }
 }
 
 /// Updates the phase and the finished snapshots, and returns the message.

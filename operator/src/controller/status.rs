@@ -8,6 +8,7 @@ pub mod footprint;
 pub mod health;
 mod merge;
 pub(super) mod outlook;
+mod progress;
 pub mod refused;
 pub(super) mod restore;
 pub(super) mod risks;
@@ -84,6 +85,9 @@ pub(super) fn compute_all(old: &FlowerClusterStatus, all: &[Inputs<'_>]) -> Flow
     status.selector = Some(labels::text(&labels::selector(&cluster.name)));
     let pods = || observed.iter().flat_map(|one| one.pods.values());
     status.replicas = count(pods().count());
+    let sizes = observed.iter().map(|one| one.pods.len());
+    let furthest = sizes.max_by_key(|size| size.abs_diff(cluster.replicas as usize));
+    status.replicas_per_group = count(furthest.unwrap_or(0));
     status.ready_replicas = count(pods().filter(|pod| pod.serves()).count());
     let claims = observed.iter().flat_map(|one| one.claims.values());
     let capacities = claims.filter_map(|claim| claim.capacity.clone());
@@ -122,6 +126,7 @@ pub(super) fn compute_all(old: &FlowerClusterStatus, all: &[Inputs<'_>]) -> Flow
     if cluster.app.is_none() {
         conditions::unset(&mut status.conditions, Type::AppDeployed);
     }
+    progress::update(&mut status, cluster.generation, inputs.now);
     status
 }
 
@@ -151,6 +156,7 @@ pub fn refused(
         hold: Some(refusal.reason.as_str()),
         message: Some(refusal.message.clone()),
     });
+    progress::update(&mut status, generation, now);
     status
 }
 

@@ -2,6 +2,7 @@
 //! RFC 3339 format.
 
 use flower_api::ids::{ClusterId, GroupId};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -207,9 +208,16 @@ pub enum BackupPhase {
 }
 
 /// Progress and result of a FlowerBackup.
-#[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, Eq, JsonSchema)]
+#[derive(Serialize, Deserialize, Debug, Clone, Default, PartialEq, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FlowerBackupStatus {
+    /// Generation that this status describes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// Ready once it has completed, Stalled if it has failed, and Reconciling until then.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
+    pub conditions: Vec<Condition>,
     /// Pending, Running, Completed or Failed.
     #[serde(default)]
     pub phase: BackupPhase,
@@ -229,6 +237,9 @@ pub struct FlowerBackupStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupSnapshot>,
 }
+
+// `Condition` lacks `Eq`, although all its fields have it.
+impl Eq for FlowerBackupStatus {}
 
 /// One group's snapshot.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]

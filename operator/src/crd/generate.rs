@@ -4,7 +4,7 @@
 //! of embedded API types, which `kubectl explain pod.spec` already shows.
 
 use kube::CustomResourceExt;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{FlowerCluster, backup::FlowerBackup, partition::FlowerPartition};
 
@@ -67,8 +67,16 @@ fn quote_boolean_word(line: &str) -> String {
 fn clean(mut crd: Value) -> Value {
     strip_formats(&mut crd);
     bound_numbers(&mut crd);
+    default_status(&mut crd);
     default_nulls(&mut crd);
     crd
+}
+
+/// Gives a new object a status that matches no generation. kstatus takes one without a status for
+/// finished.
+fn default_status(crd: &mut Value) {
+    let schema = &mut crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
+    schema["properties"]["status"]["default"] = json!({ "observedGeneration": -1 });
 }
 
 /// The YAML of all CRDs.

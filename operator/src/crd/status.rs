@@ -23,7 +23,7 @@ pub struct FlowerClusterStatus {
     pub observed_generation: Option<i64>,
     /// Ready, Accepted, Available, Progressing, Degraded, QuorumAtRisk, StorageAtRisk,
     /// StaleSpec, AppDeployed, Archiving, BackupVerified, ReferencesResolved, CertificateValid,
-    /// VolumesExpandable, MemoryAtRisk.
+    /// VolumesExpandable, MemoryAtRisk, Reconciling, Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
@@ -39,6 +39,9 @@ pub struct FlowerClusterStatus {
     /// Number of pods in all groups.
     #[serde(default)]
     pub replicas: i32,
+    /// Number of pods in the group that is furthest from `spec.replicas`, for the scale subresource.
+    #[serde(default)]
+    pub replicas_per_group: i32,
     /// Number of ready pods.
     #[serde(default)]
     pub ready_replicas: i32,

@@ -30,7 +30,7 @@ fn snapshot() -> Snapshot {
     }
 }
 
-fn respond(world: &World, phase: Phase) {
+pub(super) fn respond(world: &World, phase: Phase) {
     world.nodes.0.lock().job = Job {
         phase,
         snapshot: Some(snapshot()),
@@ -59,8 +59,8 @@ pub(super) async fn request(world: &World, name: &str) -> Value {
         "metadata": { "name": name, "namespace": "shop", "uid": name },
         "spec": { "clusterName": "orders" },
     });
-    let object = world.api.get(&key).unwrap_or(new);
-    world.api.put(&key, object.clone());
+    world.api.put(&key, world.api.get(&key).unwrap_or(new));
+    let object = world.api.get(&key).expect("the FlowerBackup");
     let object = Arc::new(serde_json::from_value(object).expect("a FlowerBackup"));
     backups::reconcile(object, world.ctx.clone())
         .await

@@ -16,6 +16,7 @@ mod golden;
 mod groups;
 mod hibernation;
 mod image_rollout;
+mod kstatus;
 mod membership;
 mod network_policy;
 mod origin;

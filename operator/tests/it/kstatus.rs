@@ -1,0 +1,208 @@
+//! The conditions that GitOps tools read, through the life of each kind. With `KSTATUS_STATES` set,
+//! the objects are also written to that folder, for `e2e/kstatus` to run the real tools over them.
+
+use std::path::Path;
+
+use flower_api::backup::Phase;
+use flower_operator::crd::generate;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{
+    backup,
+    support::{
+        tenants::{Fleet, wait},
+        world::{ROOT, World},
+    },
+};
+
+/// The conditions that an object should have, and the verdicts of kstatus and Argo CD.
+type Expected = (&'static [&'static str], &'static str, &'static str);
+
+const UNSEEN: Expected = (&[], "InProgress", "Progressing");
+const WORKING: Expected = (&["Reconciling"], "InProgress", "Progressing");
+const STALLED: Expected = (&["Stalled"], "Failed", "Degraded");
+const DONE: Expected = (&[], "Current", "Healthy");
+
+/// The recorded states of one kind.
+struct States {
+    kind: &'static str,
+    all: Vec<Value>,
+}
+
+impl States {
+    fn of(kind: &'static str) -> Self {
+        let all = Vec::new();
+        Self { kind, all }
+    }
+
+    /// Records an object as the API server returns it, with the schema's default for its status.
+    fn expect(&mut self, name: &str, mut object: Value, (conditions, kstatus, argo): Expected) {
+        if object["status"].is_null() {
+            object["status"] = self.schema()["properties"]["status"]["default"].take();
+            assert_eq!(object["status"]["observedGeneration"], -1, "{name}");
+        }
+        let all = object["status"]["conditions"].as_array().into_iter();
+        let found: Vec<&str> = all
+            .flatten()
+            .filter_map(|one| one["type"].as_str())
+            .filter(|type_| ["Reconciling", "Stalled"].contains(type_))
+            .collect();
+        assert_eq!(found, conditions, "{name}: {:#}", object["status"]);
+        let state = json!({ "name": name, "kstatus": kstatus, "argo": argo, "object": object });
+        self.all.push(state);
+    }
+
+    fn schema(&self) -> Value {
+        let yaml = generate::yaml().expect("YAML");
+        let mut crd = serde_yaml_ng::Deserializer::from_str(&yaml)
+            .map(|document| Value::deserialize(document).expect("a CRD"))
+            .find(|crd| crd["spec"]["names"]["kind"] == self.kind)
+            .expect("the kind");
+        crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"].take()
+    }
+
+    fn export(self) {
+        if let Some(folder) = std::env::var_os("KSTATUS_STATES") {
+            let path = Path::new(&folder).join(format!("{}.json", self.kind));
+            std::fs::write(path, json!(self.all).to_string()).expect("the file");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_cluster_is_current_only_when_it_runs_its_spec() {
+    let mut states = States::of("FlowerCluster");
+    let mut expect = |name: &str, world: &World, expected| {
+        states.expect(name, world.api.get(ROOT).expect("the object"), expected);
+    };
+    let bundle = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
+    let mut world = World::new(json!({ "app": { "bundle": bundle } }));
+    expect("created", &world, UNSEEN);
+    while !world.is("Ready") {
+        world.run(1).await;
+        expect("forming", &world, WORKING);
+    }
+    expect("ready, but without its ConfigMap", &world, WORKING);
+    world.bundle("first");
+    world.settle().await;
+    expect("ready", &world, DONE);
+    world.bundle("a syntax error");
+    world.run(3).await;
+    expect("bundle rejected", &world, STALLED);
+    world.bundle("second");
+    world.settle().await;
+
+    world.edit(|spec| spec["image"] = json!("registry.example/flower:2"));
+    expect("edited", &world, UNSEEN);
+    world.run(3).await;
+    expect("rolling out", &world, WORKING);
+    world.settle().await;
+    world.edit(|spec| spec["replicas"] = json!(4));
+    world.run(1).await;
+    expect("spec refused", &world, STALLED);
+    world.edit(|spec| spec["replicas"] = json!(3));
+    world.settle().await;
+    expect("corrected", &world, DONE);
+
+    for (field, kstatus) in [("paused", "Current"), ("hibernated", "InProgress")] {
+        world.edit(|spec| spec[field] = json!(true));
+        world.run(6).await;
+        expect(field, &world, (&[], kstatus, "Suspended"));
+        world.edit(|spec| spec[field] = json!(false));
+        world.settle().await;
+    }
+    (0..3).for_each(|ordinal| world.node(ordinal, |node| node.up = false));
+    world.run(2).await;
+    expect("no leader", &world, WORKING);
+
+    let world = World::new(json!({ "resources": { "limits": { "memory": "1Mi" } } }));
+    world.pass().await;
+    expect("refused from the start", &world, STALLED);
+    states.export();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_partition_is_current_only_in_its_group() {
+    let mut states = States::of("FlowerPartition");
+    let fleet = Fleet::with_groups(2).await;
+    fleet.catalog.lock().slow_moves = true;
+    fleet.declare("acme", json!({ "group": 0 }));
+    states.expect("created", fleet.object("acme"), UNSEEN);
+    fleet.declare("lost", json!({ "clusterName": "other" }));
+    fleet.declare("twin", json!({ "partitionName": "acme" }));
+    wait(3).await;
+    states.expect("ready", fleet.object("acme"), DONE);
+    states.expect("no cluster", fleet.object("lost"), WORKING);
+    states.expect("duplicate", fleet.object("twin"), STALLED);
+    fleet.edit("acme", "group", json!(7));
+    states.expect("edited", fleet.object("acme"), UNSEEN);
+    wait(3).await;
+    states.expect("unknown group", fleet.object("acme"), STALLED);
+    fleet.edit("acme", "group", json!(1));
+    wait(3).await;
+    states.expect("moving", fleet.object("acme"), WORKING);
+    fleet.world.edit(|spec| spec["hibernated"] = json!(true));
+    wait(3).await;
+    let suspended = (WORKING.0, "InProgress", "Suspended");
+    states.expect("hibernated", fleet.object("acme"), suspended);
+    states.export();
+}
+
+#[tokio::test]
+async fn a_backup_is_current_once_complete_even_if_an_older_operator_ended_it() {
+    let mut states = States::of("FlowerBackup");
+    let store = json!({ "url": "s3://bucket/shop", "workloadIdentity": true });
+    let mut world = World::new(json!({ "replicas": 1, "backup": { "store": store } }));
+    let key = |name: &str| format!("flowerdb.dev/v1alpha1/namespaces/shop/flowerbackups/{name}");
+    let object = |world: &World, name: &str| world.api.get(&key(name)).expect("the object");
+    backup::request(&world, "good").await;
+    states.expect("pending", object(&world, "good"), WORKING);
+    let mut created = object(&world, "good");
+    created["status"].take();
+    states.expect("created", created, UNSEEN);
+    world.settle().await;
+    backup::request(&world, "good").await;
+    states.expect("running", object(&world, "good"), WORKING);
+    for (name, phase, expected) in [
+        ("good", Phase::Completed, DONE),
+        ("bad", Phase::Failed, STALLED),
+    ] {
+        backup::respond(&world, phase);
+        backup::request(&world, name).await;
+        states.expect(name, object(&world, name), expected);
+        world.change(&key(name), |object| {
+            let status = object["status"].as_object_mut().expect("a status");
+            status.retain(|field, _| !["conditions", "observedGeneration"].contains(&&**field));
+        });
+        let requests = world.calls("backup").len();
+        backup::request(&world, name).await;
+        states.expect(&format!("{name}, older"), object(&world, name), expected);
+        assert_eq!(world.calls("backup").len(), requests);
+    }
+    states.export();
+}
+
+#[tokio::test]
+async fn the_scale_subresource_counts_replicas_per_group() {
+    let crd = generate::flower_clusters();
+    let path = &crd["spec"]["versions"][0]["subresources"]["scale"]["statusReplicasPath"];
+    let pointer = path.as_str().expect("a path").replace('.', "/");
+    let scale = |world: &World| {
+        let object = world.api.get(ROOT).expect("the object");
+        object.pointer(&pointer).and_then(Value::as_i64)
+    };
+    let mut world = World::new(json!({}));
+    world.add_group();
+    world.settle().await;
+    assert_eq!((scale(&world), world.status().replicas), (Some(3), 6));
+
+    // It reaches the spec only when the last group does.
+    world.others[0].nodes.0.lock().leader = None;
+    for node in world.others[0].nodes.0.lock().nodes.values_mut() {
+        node.up = false;
+    }
+    world.edit(|spec| spec["replicas"] = json!(1));
+    world.run(30).await;
+    assert_eq!((scale(&world), world.status().replicas), (Some(3), 4));
+}
