@@ -228,6 +228,7 @@ reasons! {
     MoveFailed,
     PartitionRecreated,
     PartitionDeleted,
+    Rebalancing,
     // Hibernation
     Hibernating,
     Hibernated,

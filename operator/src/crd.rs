@@ -15,6 +15,7 @@ pub mod expose;
 pub mod generate;
 pub mod partition;
 pub mod pod;
+pub mod rebalancing;
 pub mod rollout;
 pub mod security;
 pub mod settings;
@@ -91,6 +92,10 @@ pub struct FlowerClusterSpec {
     #[x_kube(validation = Rule::new("self >= oldSelf")
         .message("groups cannot be lowered, because each group holds the only copy of its partitions"))]
     pub groups: u32,
+
+    /// Moves partitions between groups to even out disk and CPU use. Disabled when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebalancing: Option<rebalancing::Rebalancing>,
 
     /// Number of voting replicas in each group: 1, 3, 5 or 7.
     #[serde(default = "defaults::replicas")]

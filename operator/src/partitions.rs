@@ -1,6 +1,7 @@
 //! The FlowerPartition controller. Two watches fill a cache, and one worker per FlowerCluster
 //! compares that cluster's declared partitions with a single list from its nodes. At rest it
-//! therefore sends no request to the API server, however many partitions there are.
+//! therefore sends no request to the API server, however many partitions there are. The same list
+//! drives rebalancing.
 
 use std::{convert::Infallible, fmt::Debug, pin::pin, sync::Arc};
 
@@ -25,6 +26,7 @@ mod declared;
 mod listing;
 mod objects;
 mod plan;
+mod rebalance;
 mod retries;
 mod status;
 mod worker;
@@ -56,7 +58,9 @@ async fn wait_for_crd(ctx: &Ctx, namespace: Option<&str>) {
             format!("FlowerPartitions cannot be listed: {error}")
         };
         if why != logged {
-            tracing::warn!("{why}. FlowerClusters and FlowerBackups are still reconciled");
+            tracing::warn!(
+                "{why}. Until then, clusters and backups are reconciled, but not partitions or rebalancing"
+            );
             logged = why;
         }
         tokio::time::sleep(ctx.settings.resync).await;

@@ -738,7 +738,7 @@ fields!(flower_operator::crd::status::FootprintStatus { at: _, summary: _, resid
 fields!(flower_operator::crd::status::PlanStatus { step: _, hold: _, message: _ });
 fields!(flower_operator::crd::status::ForkStatus { target: _, source: _, ordinal: _, member: _, completed: _ });
 fields!(flower_operator::crd::status::SnapshotStatus { pod: _, percent: _, seconds_left: _ });
-fields!(flower_operator::crd::FlowerClusterSpec { groups: _, replicas: _, image: _, image_pull_policy: _, image_pull_secrets: _, resources: _, storage: _, cache: _, snapshot: _, receipts: _, app: _, auth: _, service: _, monitoring: _, common_labels: _, common_annotations: _, pod: _, volume_claims: _, paused: _, hibernated: _, tls: _, end_users: _, network_policy: _, backup: _, restore: _ });
+fields!(flower_operator::crd::FlowerClusterSpec { groups: _, replicas: _, image: _, image_pull_policy: _, image_pull_secrets: _, resources: _, storage: _, cache: _, snapshot: _, receipts: _, app: _, auth: _, service: _, monitoring: _, common_labels: _, common_annotations: _, pod: _, volume_claims: _, paused: _, hibernated: _, tls: _, end_users: _, network_policy: _, backup: _, restore: _, .. }); // Extended in 0.2.0.
 fields!(flower_operator::crd::FlowerCluster { metadata: _, spec: _, status: _ });
 members!(flower_operator::crd::FlowerCluster { new validate_cel validate_cel_update });
 variants!(flower_operator::crd::PullPolicy { E::Always | E::IfNotPresent | E::Never });

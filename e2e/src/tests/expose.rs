@@ -146,8 +146,7 @@ async fn start_proxy(fixture: &Fixture) -> Result<Child> {
 /// Waits until the proxy has a route to Flower, or until it has none.
 async fn wait_for_proxy(url: &str, routed: bool) -> Result<()> {
     wait_for("the proxy follows the spec", LIMIT, || async {
-        let request =
-            http::Request::post(format!("{url}/v1/p/_/q/get")).body(Default::default())?;
+        let request = http::Request::post(format!("{url}/v1/p/_/q/get")).body(Default::default())?;
         let (status, body) = crate::http::send(&crate::http::http1(), request, LIMIT).await?;
         // Flower refuses the request because it has no token.
         ensure!(

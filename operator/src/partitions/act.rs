@@ -12,6 +12,7 @@ use super::{
     declared::{Cluster, Tenant},
     objects::Objects,
     plan::{self, Action},
+    rebalance::Rebalance,
 };
 use crate::{
     conditions::{Reason, kstatus::Progress},
@@ -41,6 +42,18 @@ impl Actor<'_> {
         self.objects.ctx.metrics.error(error.category());
         let message = format!("{error}; retrying");
         Some(Progress::Reconciling(Reason::RequestRefused, message))
+    }
+
+    /// Publishes the reason first, so that no move lacks one.
+    pub async fn rebalance(self, step: &Rebalance) {
+        let (name, to) = (&step.partition, step.to);
+        self.inform(Reason::Rebalancing, &step.note).await;
+        if let Err(error) = self.client.relocate(name, to).await
+            && error.code() != Some(code::MOVING)
+        {
+            let note = format!("moving partition '{name}' to group {to} failed: {error}");
+            self.warn(Reason::MoveFailed, &note).await;
+        }
     }
 
     async fn create(

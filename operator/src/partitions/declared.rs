@@ -14,6 +14,7 @@ use crate::{
     crd::{
         FlowerCluster,
         partition::{FlowerPartition, FlowerPartitionSpec, FlowerPartitionStatus},
+        rebalancing::Rebalancing,
     },
     names::ClusterName,
 };
@@ -54,6 +55,10 @@ pub(super) struct Cluster {
     pub paused: bool,
     /// The API server has lost changes, as after an etcd restore.
     pub stale: bool,
+    pub ready: bool,
+    /// Capacity of the smallest volume.
+    pub volume_bytes: Option<u64>,
+    pub rebalancing: Option<Rebalancing>,
 }
 
 impl Cluster {
@@ -76,6 +81,9 @@ impl Cluster {
             hibernated: spec.hibernated,
             paused: spec.paused,
             stale: conditions::is_true(&status.conditions, Type::StaleSpec),
+            ready: conditions::is_true(&status.conditions, Type::Ready),
+            volume_bytes: status.storage.and_then(|size| Amount(size).bytes()),
+            rebalancing: spec.rebalancing.filter(|_| spec.groups > 1),
             id: status.cluster_id,
             name,
         })

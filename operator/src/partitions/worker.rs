@@ -16,6 +16,7 @@ use super::{
     listing::Listing,
     objects::Objects,
     plan::{self, Action, Planner, Step},
+    rebalance::Rebalancer,
     retries::Retries,
     status,
 };
@@ -64,6 +65,8 @@ struct Worker {
     /// Since when the cluster, or one of its groups, has not responded.
     outage_since: Option<Instant>,
     retries: Retries,
+    /// Present while rebalancing is enabled and the cluster responds.
+    rebalancer: Option<Rebalancer>,
 }
 
 /// Reconciles after each change, and at intervals to notice changes on the nodes.
@@ -74,6 +77,7 @@ pub(super) async fn run(objects: Objects, mut changes: watch::Receiver<Declared>
         client: None,
         outage_since: None,
         retries: Retries::default(),
+        rebalancer: None,
     };
     let mut pause = DEBOUNCE;
     loop {
@@ -109,10 +113,12 @@ impl Worker {
     }
 
     async fn reconcile(&mut self, declared: &Declared) -> Pace {
-        if declared.tenants.is_empty() {
+        let cluster = declared.cluster.as_ref();
+        let rebalances = cluster.is_some_and(|cluster| cluster.rebalancing.is_some());
+        self.rebalancer.take_if(|_| !rebalances);
+        if declared.tenants.is_empty() && !rebalances {
             return Pace::Settled;
         }
-        let cluster = declared.cluster.as_ref();
         let listing = self.observe(cluster).await;
         let complete = listing.as_ref().is_ok_and(|one| one.unavailable.is_empty());
         let expected = cluster.is_none_or(|cluster| cluster.hibernated);
@@ -122,12 +128,38 @@ impl Worker {
             .outage_since
             .is_some_and(|since| since.elapsed() < BRIEF_OUTAGE);
         let agenda = self.agenda(declared, Planner::new(declared, listing.as_ref(), brief));
+        let mut tasks = agenda.tasks.iter();
+        let moves = tasks.any(|(_, task)| matches!(task, Task::Act(Action::Move { .. })));
         let pace = self.execute(cluster, agenda).await;
+        match &listing {
+            Ok(listing) if rebalances => self.rebalance(declared, listing, moves).await,
+            _ => self.rebalancer = None,
+        }
         if !complete {
             // The node may be the one that is cut off.
             self.client = None;
         }
         pace
+    }
+
+    /// `moves` says that a FlowerPartition has caused a move since the list was made.
+    async fn rebalance(&mut self, declared: &Declared, listing: &Listing, moves: bool) {
+        let (now, objects) = (Instant::now(), &self.objects);
+        let rebalancer = self.rebalancer.get_or_insert_with(|| Rebalancer::new(now));
+        if moves {
+            rebalancer.disturb(now);
+        }
+        if let Some(step) = rebalancer.next(declared, listing, now, (objects.ctx.now)())
+            && let (Some(cluster), Some(client)) = (&declared.cluster, &self.client)
+        {
+            let actor = Actor {
+                objects,
+                cluster,
+                client,
+            };
+            actor.rebalance(&step).await;
+            rebalancer.disturb(Instant::now());
+        }
     }
 
     async fn observe(&mut self, cluster: Option<&Cluster>) -> Result<Listing, Progress> {

@@ -25,6 +25,7 @@ mod partitions;
 mod plan;
 mod pods;
 mod quiet;
+mod rebalancing;
 mod reconcile;
 mod recovery;
 mod reference;
