@@ -49,6 +49,7 @@ pub mod observe;
 mod origin;
 pub mod pass;
 pub mod plan;
+pub mod preview;
 mod quiet;
 mod quota;
 mod references;

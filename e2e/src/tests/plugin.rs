@@ -48,6 +48,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         "{status}"
     );
     step("console", console(&fixture)).await?;
+    step("plan", plan(&flower, folder.path())).await?;
 
     plugin("promote db db-g0-2").await?;
     flower.shows("/leaders", "db-g0-2").await?;
@@ -90,9 +91,45 @@ async fn run(fixture: Fixture) -> Result<String> {
         );
     }
     Ok(format!(
-        "ten commands; a report of {} bytes without secrets",
+        "eleven commands; a report of {} bytes without secrets",
         report.len()
     ))
+}
+
+/// Checks that a plan names the consequences of a file and applies none of it.
+async fn plan(flower: &Flower, folder: &Path) -> Result<()> {
+    let (fixture, before) = (&flower.fixture, flower.object().await?["spec"].take());
+    let write = |spec| {
+        let object = |kind, name, spec| json!({"apiVersion": "flowerdb.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec});
+        let items = [
+            object("FlowerCluster", "db", spec),
+            object("FlowerPartition", "acme", json!({"clusterName": "db"})),
+        ];
+        let list = json!({"apiVersion": "v1", "kind": "List", "items": items});
+        std::fs::write(folder.join("db.json"), list.to_string())
+    };
+    write(json!({"image": "flower:next", "replicas": 1}))?;
+    let shown = plugin(fixture, folder, "plan -f db.json").await?;
+    for expected in [
+        "changes spec.image, spec.replicas",
+        "deletes their volumes",
+        "Restart:",
+        "acme: new",
+    ] {
+        ensure!(shown.contains(expected), "{shown}");
+    }
+    write(json!({"resources": {"limits": {"memory": "80Mi"}}}))?;
+    let refused = plugin(fixture, folder, "plan -f db.json").await;
+    ensure!(refused.is_err(), "an invalid spec was planned: {refused:?}");
+    ensure!(
+        flower.object().await?["spec"] == before,
+        "the plan changed the spec"
+    );
+    ensure!(
+        fixture.list("FlowerPartition", "").await?.is_empty(),
+        "the plan created a partition"
+    );
+    Ok(())
 }
 
 /// Checks that the printed address serves the console, and that its token opens the admin API.

@@ -33,6 +33,8 @@ pub enum Command {
         #[arg(short, long, default_value = "text")]
         output: Output,
     },
+    /// Show what applying a file would do, without changing anything.
+    Plan(Plan),
     /// Open the web console in a browser.
     Console(Console),
     /// Deploy a bundle, as `flower deploy` does.
@@ -87,6 +89,22 @@ pub enum Command {
     },
     #[command(external_subcommand)]
     Other(Vec<String>),
+}
+
+#[derive(Args)]
+pub struct Plan {
+    /// A file or folder with FlowerClusters or FlowerPartitions; `-` reads standard input.
+    #[arg(short, long)]
+    pub file: String,
+    /// Plan a server-side apply.
+    #[arg(long)]
+    pub server_side: bool,
+    /// The field manager that will apply the file.
+    #[arg(long, value_name = "NAME")]
+    pub field_manager: Option<String>,
+    /// Output format.
+    #[arg(short, long, default_value = "text")]
+    pub output: Output,
 }
 
 #[derive(Args)]

@@ -8,6 +8,7 @@ mod cluster;
 mod console;
 mod delegate;
 mod kubectl;
+mod plan;
 mod promote;
 mod redact;
 mod replace;
@@ -71,7 +72,13 @@ async fn run(
         )
         .await
     };
+    let mut exit = ExitCode::SUCCESS;
     let result = match command {
+        Command::Plan(args) => {
+            let printed;
+            (printed, exit) = plan::run(&kubectl, &args).await?;
+            printed
+        }
         Command::Status { cluster, output } => status::run(&find(&cluster).await?, output).await?,
         Command::Promote(member) => promote::run(&find(&member.cluster).await?, &member).await?,
         Command::Replace { member, yes } => {
@@ -114,6 +121,6 @@ async fn run(
     };
     match writeln!(std::io::stdout(), "{result}") {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => Err(error.into()),
-        _ => Ok(ExitCode::SUCCESS),
+        _ => Ok(exit),
     }
 }

@@ -29,7 +29,7 @@ pub mod membership;
 pub(super) mod origin;
 pub mod recovery;
 mod replacement;
-mod resize;
+pub(super) mod resize;
 pub(crate) mod restore;
 pub mod rollout;
 pub mod scale;

@@ -24,6 +24,7 @@ mod ownership;
 mod partitions;
 mod plan;
 mod pods;
+mod preview;
 mod quiet;
 mod rebalancing;
 mod reconcile;

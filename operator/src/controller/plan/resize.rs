@@ -14,7 +14,10 @@ use super::{Facts, Hold, Verdict, tasks::Task};
 use crate::{
     amount,
     conditions::Reason,
-    controller::build::{CONTAINER, statefulset},
+    controller::{
+        build::{CONTAINER, statefulset},
+        validate::ValidatedCluster,
+    },
     labels,
     names::Ordinal,
 };
@@ -94,6 +97,12 @@ impl Sizes {
                 .keys()
                 .all(|name| wanted.requests.contains_key(name))
     }
+}
+
+/// Whether pods of the `old` spec can be resized to the `new` one.
+pub(crate) fn is_possible(old: &ValidatedCluster, new: &ValidatedCluster) -> bool {
+    statefulset::shape_hash(old) == statefulset::shape_hash(new)
+        && Sizes::of(&old.resources).can_become(&Sizes::of(&new.resources))
 }
 
 fn state(facts: Facts<'_>, ordinal: Ordinal) -> State {

@@ -1,0 +1,151 @@
+//! `plan`: the consequences of applying a file, from a server-side dry run.
+
+use std::{collections::BTreeSet, io::Write, process::ExitCode};
+
+use anyhow::{Context, Result, ensure};
+use flower_operator::controller::preview::{self, Effect, EffectKind};
+use serde_json::{Value, from_value, json};
+
+use crate::{
+    args::{Output, Plan},
+    kubectl::{Kubectl, items, name, text},
+};
+
+/// The plan for one object.
+struct Change {
+    /// `KIND NAMESPACE/NAME`.
+    object: String,
+    exists: bool,
+    /// The paths of the changed spec fields.
+    fields: Vec<String>,
+    effects: Vec<Effect>,
+}
+
+/// Returns the text to print, and failure if the operator would refuse a change.
+pub async fn run(kubectl: &Kubectl, args: &Plan) -> Result<(String, ExitCode)> {
+    // kubectl reads the input twice.
+    let mut copy = tempfile::NamedTempFile::new()?;
+    let file = if args.file == "-" {
+        std::io::copy(&mut std::io::stdin(), &mut copy)?;
+        copy.flush()?;
+        format!("--filename={}", copy.path().display())
+    } else {
+        format!("--filename={}", args.file)
+    };
+    let manager = args
+        .field_manager
+        .as_ref()
+        .map(|one| format!("--field-manager={one}"));
+    let mut apply = vec!["apply", "--dry-run=server", "--output=json", &file];
+    apply.extend(args.server_side.then_some("--server-side"));
+    apply.extend(manager.as_deref());
+    let wanted = objects(&kubectl.run(&apply).await?)?;
+    let get = ["get", "--ignore-not-found", "--output=json", &file];
+    let live = objects(&kubectl.run(&get).await?)?;
+    let live: std::collections::BTreeMap<_, _> = live.iter().map(|one| (title(one), one)).collect();
+    let (mut changes, mut others) = (Vec::new(), Vec::new());
+    for object in &wanted {
+        let title = title(object);
+        match change(live.get(&title).copied(), object)
+            .with_context(|| format!("cannot read {title}"))?
+        {
+            Some(change) => changes.push(change),
+            None => others.push(title),
+        }
+    }
+    ensure!(
+        !changes.is_empty(),
+        "{} has no FlowerCluster or FlowerPartition",
+        args.file
+    );
+    let mut effects = changes.iter().flat_map(|change| &change.effects);
+    let refused = effects.any(|effect| effect.kind == EffectKind::Refused);
+    let printed = match args.output {
+        Output::Text => render(&changes, &others),
+        Output::Json => {
+            let changes = changes.iter().map(|Change { object, exists, fields, effects }| {
+                json!({ "object": object, "exists": exists, "fields": fields, "effects": effects })
+            });
+            format!(
+                "{:#}",
+                json!({ "objects": Vec::from_iter(changes), "notAnalyzed": others })
+            )
+        }
+    };
+    Ok((printed, ExitCode::from(u8::from(refused))))
+}
+
+/// The objects in kubectl's output, which is empty, one object or a list.
+fn objects(output: &str) -> Result<Vec<Value>> {
+    let mut all = Vec::new();
+    for document in serde_json::Deserializer::from_str(output).into_iter::<Value>() {
+        let document = document.context("kubectl printed invalid JSON")?;
+        match text(&document["kind"]) {
+            "List" => all.extend_from_slice(items(&document["items"])),
+            _ => all.push(document),
+        }
+    }
+    Ok(all)
+}
+
+fn title(object: &Value) -> String {
+    let namespace = text(&object["metadata"]["namespace"]);
+    format!("{} {namespace}/{}", text(&object["kind"]), name(object))
+}
+
+/// `None` for other kinds.
+fn change(live: Option<&Value>, wanted: &Value) -> Result<Option<Change>> {
+    let (old, new) = (live.cloned().unwrap_or_default(), wanted.clone());
+    let mut fields = Vec::new();
+    if live.is_some() {
+        differences("spec", &old["spec"], &new["spec"], &mut fields);
+    }
+    let effects = match text(&wanted["kind"]) {
+        "FlowerCluster" => {
+            preview::cluster(from_value::<Option<_>>(old)?.as_ref(), &from_value(new)?)
+        }
+        "FlowerPartition" => {
+            preview::partition(from_value::<Option<_>>(old)?.as_ref(), &from_value(new)?)
+        }
+        _ => return Ok(None),
+    };
+    Ok(Some(Change {
+        object: title(wanted),
+        exists: live.is_some(),
+        fields,
+        effects,
+    }))
+}
+
+/// Lists paths only, because values such as environment variables may be secret.
+fn differences(path: &str, old: &Value, new: &Value, paths: &mut Vec<String>) {
+    match (old, new) {
+        _ if old == new => {}
+        (Value::Object(before), Value::Object(after)) => {
+            for key in before.keys().chain(after.keys()).collect::<BTreeSet<_>>() {
+                differences(&format!("{path}.{key}"), &old[key], &new[key], paths);
+            }
+        }
+        _ => paths.push(path.to_owned()),
+    }
+}
+
+fn render(changes: &[Change], others: &[String]) -> String {
+    let mut lines = Vec::new();
+    for change in changes {
+        let summary = match (change.exists, change.fields.as_slice()) {
+            (false, _) => "new".to_owned(),
+            (true, []) => "unchanged".to_owned(),
+            (true, fields) => format!("changes {}", fields.join(", ")),
+        };
+        lines.push(format!("{}: {summary}", change.object));
+        let effects = change.effects.iter();
+        lines.extend(effects.map(|one| format!("  {:?}: {}", one.kind, one.message)));
+    }
+    lines.extend(
+        others
+            .iter()
+            .map(|object| format!("{object}: not analyzed")),
+    );
+    lines.join("\n")
+}

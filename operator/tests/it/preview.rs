@@ -1,0 +1,103 @@
+//! The predictions of `kubectl flower plan`, compared with what the operator then does.
+
+use flower_operator::controller::preview::{
+    self,
+    EffectKind::{self, *},
+};
+use serde_json::{Value, json};
+
+use super::support::{flower_cluster, world::World};
+
+fn kinds(effects: Vec<preview::Effect>) -> Vec<EffectKind> {
+    effects.into_iter().map(|effect| effect.kind).collect()
+}
+
+#[tokio::test]
+async fn pods_are_replaced_only_if_that_was_predicted() {
+    let memory = |limit| json!({ "limits": { "memory": limit } });
+    for (field, value, expected) in [
+        ("image", json!("registry.example/flower:2"), vec![Restart]),
+        ("resources", memory("1Gi"), vec![Info]),
+        ("resources", memory("0.5Gi"), vec![]),
+        ("resources", memory("384Mi"), vec![Restart]),
+        ("resources", memory("1Mi"), vec![Refused]),
+        ("commonLabels", json!({ "team": "shop" }), vec![]),
+        ("storage", json!({ "size": "20Gi" }), vec![Info]),
+        ("storage", json!({ "size": "5Gi" }), vec![Move]),
+        ("hibernated", json!(true), vec![Disruption]),
+        ("auth", json!({ "secretName": "other" }), vec![Refused]),
+    ] {
+        let mut world = World::sizable(json!({})).await;
+        let (live, pods) = (world.object(), world.uids("pods"));
+        world.edit(|spec| spec[field] = value.clone());
+        let predicted = kinds(preview::cluster(Some(&live), &world.object()));
+        assert_eq!(predicted, expected, "{field}: {value}");
+        if expected == [Refused] {
+            world.run(2).await;
+        } else {
+            world.settle().await;
+        }
+        assert_eq!(world.is("Accepted"), expected != [Refused], "{value}");
+        let replaced = matches!(expected[..], [Restart | Move | Disruption]);
+        assert_eq!(world.uids("pods") != pods, replaced, "{field}: {value}");
+    }
+}
+
+#[test]
+fn less_protection_is_reported() {
+    let backup = json!({ "store": { "url": "s3://bucket/shop", "workloadIdentity": true } });
+    let cases = [
+        (json!({}), json!({ "replicas": 1 }), vec![DataAtRisk; 2]),
+        (
+            json!({ "backup": backup }),
+            json!({}),
+            vec![DataAtRisk, Restart],
+        ),
+        (
+            json!({}),
+            json!({ "volumeClaims": { "whenDeleted": "Delete" } }),
+            vec![DataAtRisk],
+        ),
+        (json!({}), json!({ "tls": {} }), vec![Disruption, Restart]),
+        (
+            json!({ "replicas": 1 }),
+            json!({ "replicas": 1, "image": "b" }),
+            vec![Disruption, Restart],
+        ),
+    ];
+    for (old, new, expected) in cases {
+        let (live, wanted) = (flower_cluster("db", old), flower_cluster("db", new.clone()));
+        assert_eq!(
+            kinds(preview::cluster(Some(&live), &wanted)),
+            expected,
+            "{new}"
+        );
+    }
+}
+
+#[test]
+fn a_partition_change_shows_moves_and_full_quotas() {
+    let partition = |mut spec: Value| {
+        spec["clusterName"] = json!("db");
+        let status = json!({ "group": 0, "storedBytes": 2048 });
+        serde_json::from_value(
+            json!({ "metadata": { "name": "acme" }, "spec": spec, "status": status }),
+        )
+        .unwrap()
+    };
+    for (spec, expected) in [
+        (
+            json!({ "group": 0, "quota": { "storedBytes": "3Ki" } }),
+            vec![],
+        ),
+        (json!({ "group": 1 }), vec![Move]),
+        (
+            json!({ "quota": { "storedBytes": "1Ki" } }),
+            vec![Disruption],
+        ),
+        (json!({ "deletionPolicy": "Delete" }), vec![DataAtRisk]),
+    ] {
+        let effects = preview::partition(Some(&partition(json!({}))), &partition(spec));
+        assert_eq!(kinds(effects), expected);
+    }
+}
