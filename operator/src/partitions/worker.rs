@@ -65,7 +65,7 @@ struct Worker {
     /// Since when the cluster, or one of its groups, has not responded.
     outage_since: Option<Instant>,
     retries: Retries,
-    /// Present while rebalancing is enabled and the cluster responds.
+    /// Present while rebalancing is enabled.
     rebalancer: Option<Rebalancer>,
 }
 
@@ -133,7 +133,11 @@ impl Worker {
         let pace = self.execute(cluster, agenda).await;
         match &listing {
             Ok(listing) if rebalances => self.rebalance(declared, listing, moves).await,
-            _ => self.rebalancer = None,
+            _ => {
+                if let Some(rebalancer) = &mut self.rebalancer {
+                    rebalancer.disturb(Instant::now());
+                }
+            }
         }
         if !complete {
             // The node may be the one that is cut off.

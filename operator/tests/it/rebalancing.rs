@@ -115,6 +115,13 @@ async fn a_partition_whose_move_was_undone_makes_way_for_another() {
     fleet.catalog.lock().slow_moves = true;
     wait(100).await;
     fleet.alter("a", |one| one.moving_to = None);
+    // An outage does not make the operator forget the attempt.
+    for hibernated in [true, false] {
+        fleet
+            .world
+            .edit(|spec| spec["hibernated"] = json!(hibernated));
+        wait(5).await;
+    }
     wait(100).await;
     assert_eq!(fleet.calls(), ["move a", "move b"]);
 }
