@@ -133,6 +133,11 @@ pub fn policies() -> Vec<Check> {
     ]
 }
 
+/// Checks the operator's conditions with kstatus and the Argo CD health check. It needs Go.
+pub fn gitops() -> Vec<Check> {
+    vec![Check::new("kstatus", "e2e/kstatus/run")]
+}
+
 /// Checks that installed packages work outside the checkout, and that released Rust paths compile.
 pub fn packaging() -> Vec<Check> {
     vec![

@@ -23,6 +23,7 @@ mod end_users;
 mod etcd_restored;
 mod expose;
 mod faults;
+mod gitops;
 mod group_faults;
 mod groups;
 mod grows;
@@ -45,6 +46,7 @@ mod ownership;
 mod plugin;
 mod quarter_hour;
 mod rbac;
+mod rebalancing;
 mod recover;
 mod refusals;
 pub mod release;
@@ -53,6 +55,7 @@ mod scales;
 mod secrets;
 mod set_deleted;
 mod storage_full;
+mod tenants;
 mod tls;
 mod upgrade;
 mod volume_lost;
@@ -136,6 +139,9 @@ pub const ALL: &[Test] = &[
     watched::TEST,
     groups::TEST,
     group_faults::TEST,
+    tenants::TEST,
+    rebalancing::TEST,
+    gitops::TEST,
     hibernation::TEST,
     network_policy::TEST,
     tls::SWITCH,

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::{Test, backup, expose};
+use super::{Test, backup, expose, tenants};
 use crate::cluster::{Cluster, Fixture};
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 use crate::flower::Flower;
@@ -34,6 +34,10 @@ async fn run(fixture: Fixture) -> Result<String> {
     // Uses the permission to write the status of a FlowerBackup. The cluster has no store.
     backup::request(&Flower::new(&fixture, "db"), "manual").await?;
     backup::reaches(&fixture, "manual", &["Failed"]).await?;
+    // Uses the permissions to write the finalizer and the status of a FlowerPartition.
+    let flower = Flower::new(&fixture, "db");
+    tenants::declare(&flower, "acme", json!({"deletionPolicy": "Delete"})).await?;
+    tenants::reaches(&flower, "acme", "AsDesired").await?;
     aggregated(cluster).await?;
     let account = account(cluster).await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");
