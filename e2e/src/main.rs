@@ -18,6 +18,7 @@ mod deploy;
 mod dist;
 mod down;
 mod flavor;
+mod fleet;
 mod flower;
 mod host;
 mod http;
@@ -75,6 +76,8 @@ enum Command {
     },
     /// Benchmark a release build beside PostgreSQL, etcd and Redis; needs no Kubernetes
     Bench(bench::Options),
+    /// Benchmark the operator with 1,000 FlowerClusters and 10,000 FlowerPartitions
+    Fleet(fleet::Options),
     /// Record the profile that release builds are optimized with; needs llvm-profdata
     Pgo,
     /// Run kubectl against the local cluster
@@ -144,6 +147,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
             });
         }
         Command::Bench(options) => bench::execute(&options).await?,
+        Command::Fleet(options) => fleet::execute(&paths, &options).await?,
         Command::Pgo => pgo::record().await?,
         Command::Kubectl { args } => return pass_through(&paths, "kubectl", &args),
         Command::Helm { args } => return pass_through(&paths, "helm", &args),

@@ -45,7 +45,7 @@ mod operator_quiet;
 mod ownership;
 mod plugin;
 mod quarter_hour;
-mod rbac;
+pub mod rbac;
 mod rebalancing;
 mod recover;
 mod refusals;

@@ -243,7 +243,7 @@ fn audit(cluster: &Cluster, user: &str) -> Result<(BTreeSet<Permission>, BTreeSe
 fn without_the_chart(cluster: &Cluster) -> Result<Vec<(Timestamp, Timestamp)>> {
     let mut gone: BTreeMap<String, Timestamp> = BTreeMap::new();
     let mut times = Vec::new();
-    for event in lines(cluster, "rolebindings")? {
+    for event in lines(cluster, "rolebindings", Timestamp::UNIX_EPOCH)? {
         let object = &event["objectRef"];
         let name = object["name"].as_str().unwrap_or_default();
         if !name.starts_with(OPERATOR) {
@@ -260,20 +260,32 @@ fn without_the_chart(cluster: &Cluster) -> Result<Vec<(Timestamp, Timestamp)>> {
     Ok(times)
 }
 
-fn time(event: &Value) -> Result<Timestamp> {
+/// When the API server received an audit event's request.
+pub fn time(event: &Value) -> Result<Timestamp> {
     let text = event["requestReceivedTimestamp"].as_str();
     Ok(text.context("an event without a time")?.parse()?)
 }
 
 /// The audit log's events of a user.
 pub fn events(cluster: &Cluster, user: &str) -> Result<Vec<Value>> {
-    let all = lines(cluster, user)?;
+    events_since(cluster, user, Timestamp::UNIX_EPOCH)
+}
+
+/// Those from a time on.
+pub fn events_since(cluster: &Cluster, user: &str, from: Timestamp) -> Result<Vec<Value>> {
+    let all = lines(cluster, user, from)?;
     let of_user = |event: &Value| event["user"]["username"] == user;
     Ok(all.into_iter().filter(of_user).collect())
 }
 
-/// The audit log's events whose text contains a word, oldest first.
-fn lines(cluster: &Cluster, word: &str) -> Result<Vec<Value>> {
+/// The audit log's events from a time on whose text contains a word, oldest first.
+fn lines(cluster: &Cluster, word: &str, from: Timestamp) -> Result<Vec<Value>> {
+    // The log can be large, and these times sort as text, so older lines are not parsed.
+    let from = format!("{from:.6}");
+    let is_recent = |line: &str| {
+        let time = line.rsplit_once(r#""requestReceivedTimestamp":""#);
+        time.is_some_and(|(_, time)| time >= from.as_str())
+    };
     let folder = cluster.paths.dir("audit")?;
     let mut events = Vec::new();
     for file in std::fs::read_dir(folder)?
@@ -281,7 +293,9 @@ fn lines(cluster: &Cluster, word: &str) -> Result<Vec<Value>> {
         .filter(|file| file.path().extension().is_some_and(|e| e == "log"))
     {
         let text = std::fs::read_to_string(file.path())?;
-        let lines = text.lines().filter(|line| line.contains(word));
+        let lines = text
+            .lines()
+            .filter(|line| line.contains(word) && is_recent(line));
         events.extend(lines.filter_map(|line| serde_json::from_str::<Value>(line).ok()));
     }
     events.sort_by_key(|event| event["requestReceivedTimestamp"].to_string());

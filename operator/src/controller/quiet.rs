@@ -30,7 +30,7 @@ use crate::{
 use responses::{Budget, Responses};
 
 /// Interval between reconciliations of a dormant cluster.
-const DORMANT: Duration = Duration::from_secs(3_600);
+const DORMANT: Duration = Duration::from_secs(4 * 3_600);
 /// A waiting cluster is polled at this fraction of the time for which it has been quiet.
 const POLL_DIVISOR: u32 = 8;
 
