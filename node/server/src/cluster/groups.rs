@@ -7,7 +7,9 @@ use std::{
 
 use bytes::Bytes;
 use flower_api::{
-    GroupId, limits,
+    GroupId,
+    ids::ClusterId,
+    limits,
     partitions::{GroupAddresses, NodeAddress, code},
     wire::Problem,
 };
@@ -47,6 +49,8 @@ pub(crate) struct Groups {
 #[derive(Default)]
 struct Cache {
     record: Option<Bytes>,
+    /// Whether the node had its cluster id when `record` was read. A restore sets the id last.
+    identified: bool,
     addresses: Arc<[GroupAddresses]>,
     /// Whether the stored addresses are those of the cluster that this one was copied from.
     foreign: bool,
@@ -55,6 +59,29 @@ struct Cache {
     /// The position of the node to use in each group.
     preferred: BTreeMap<GroupId, usize>,
     routes: BTreeMap<Partition, GroupId>,
+}
+
+impl Cache {
+    fn is_current(&self, record: Option<&Bytes>, identified: bool) -> bool {
+        self.record.as_ref() == record && self.identified == identified
+    }
+
+    fn update(
+        &mut self,
+        record: Option<Bytes>,
+        config: catalog::Config,
+        cluster: Option<&ClusterId>,
+    ) {
+        let ours = cluster.is_some() && config.cluster.as_ref() == cluster;
+        self.foreign = !ours && config.groups.len() > 1;
+        self.unowned = config.cluster.is_none();
+        self.addresses = if ours {
+            config.groups.into()
+        } else {
+            Arc::default()
+        };
+        (self.record, self.identified) = (record, cluster.is_some());
+    }
 }
 
 /// The node to try next.
@@ -95,17 +122,10 @@ impl Groups {
     fn refresh(&self, cache: &mut Cache) -> std::result::Result<(), ViewError> {
         let view = self.consensus.view();
         let record = view.get(Space::Meta, catalog::CONFIG)?;
-        if record != cache.record {
+        let me = self.consensus.me();
+        if !cache.is_current(record.as_ref(), me.has_cluster()) {
             let config = catalog::config(&*view)?.unwrap_or_default();
-            let ours = config.cluster == self.consensus.me().cluster();
-            cache.foreign = !ours && config.groups.len() > 1;
-            cache.unowned = config.cluster.is_none();
-            cache.addresses = if ours {
-                config.groups.into()
-            } else {
-                Arc::default()
-            };
-            cache.record = record;
+            cache.update(record, config, me.cluster().as_ref());
         }
         Ok(())
     }
@@ -170,4 +190,34 @@ pub(crate) fn unavailable(group: GroupId, why: &str) -> Box<Problem> {
     let detail =
         format!("group {group} is unavailable: {why}. Check it with `flower status`, then retry");
     Box::new(Problem::new(503, code::GROUP_UNAVAILABLE, "Group unavailable", detail).retryable())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restored_addresses_are_not_trusted_before_the_node_has_its_cluster_id() {
+        let id = ClusterId("live".into());
+        let record = Some(Bytes::from_static(b"config"));
+        let group = |number| GroupAddresses {
+            group: GroupId(number),
+            nodes: Vec::new(),
+        };
+        // The replacement of a lost group belongs to no cluster until it is registered.
+        for (owner, foreign) in [(None, true), (Some(id.clone()), false)] {
+            let config = catalog::Config {
+                cluster: owner,
+                groups: vec![group(0), group(1)],
+                ..Default::default()
+            };
+            let mut cache = Cache::default();
+            cache.update(record.clone(), config.clone(), None);
+            assert!(cache.foreign && cache.addresses.is_empty());
+            assert!(!cache.is_current(record.as_ref(), true));
+            cache.update(record.clone(), config, Some(&id));
+            assert!(cache.is_current(record.as_ref(), true));
+            assert_eq!(cache.foreign, foreign);
+        }
+    }
 }
