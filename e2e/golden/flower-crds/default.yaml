@@ -46,7 +46,9 @@ spec:
       type: date
     - jsonPath: .status.plan.hold
       name: Waits
-      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Archiving")].reason
+      name: Backup
       type: string
     name: v1alpha1
     schema:
@@ -74,7 +76,7 @@ spec:
                         description: A key of a ConfigMap in the same namespace.
                         properties:
                           key:
-                            description: Key under the ConfigMap's `data`.
+                            description: Key of the text under the ConfigMap's `data`, or of a gzip file under its `binaryData`.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -352,6 +354,101 @@ spec:
                     minimum: 1.0
                     nullable: true
                     type: integer
+                type: object
+              expose:
+                description: Routes to the client port from outside Kubernetes. None when absent.
+                nullable: true
+                properties:
+                  httpRoute:
+                    description: Creates the Gateway API HTTPRoute `NAME`.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the HTTPRoute.
+                        maxProperties: 64
+                        type: object
+                      hostnames:
+                        description: The host names that clients use.
+                        items:
+                          type: string
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                      parentRefs:
+                        description: The Gateways to attach to.
+                        items:
+                          description: A Gateway, or one of its listeners.
+                          properties:
+                            name:
+                              description: Name of the Gateway.
+                              type: string
+                            namespace:
+                              description: Its namespace. Defaults to that of the FlowerCluster.
+                              nullable: true
+                              type: string
+                            sectionName:
+                              description: Name of the listener. Defaults to all.
+                              nullable: true
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        maxItems: 16
+                        minItems: 1
+                        type: array
+                    required:
+                    - hostnames
+                    - parentRefs
+                    type: object
+                  ingress:
+                    description: Creates the Ingress `NAME`.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Ingress.
+                        maxProperties: 64
+                        type: object
+                      className:
+                        description: The IngressClass. Defaults to that of the Kubernetes cluster.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      host:
+                        description: The host name that clients use.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      tlsSecretName:
+                        description: A Secret with the certificate that the proxy presents for `host`.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    required:
+                    - host
+                    type: object
+                  loadBalancer:
+                    description: Creates the LoadBalancer Service `NAME-external`.
+                    nullable: true
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations of the Service.
+                        maxProperties: 64
+                        type: object
+                      sourceRanges:
+                        description: CIDR ranges that may connect, if the provider supports it. All when empty.
+                        items:
+                          type: string
+                        maxItems: 64
+                        type: array
+                    type: object
                 type: object
               groups:
                 default: 1
@@ -1161,6 +1258,58 @@ spec:
                       - whenUnsatisfiable
                     type: array
                 type: object
+              rebalancing:
+                description: Moves partitions between groups to even out disk and CPU use. Disabled when absent.
+                nullable: true
+                properties:
+                  cooldownSeconds:
+                    default: 600
+                    description: Pause after any move, and the time over which CPU use is averaged.
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 60.0
+                    type: integer
+                  thresholdPercent:
+                    default: 20
+                    description: How far a group's stored bytes or CPU use may exceed the average, in percent.
+                    format: int32
+                    maximum: 400.0
+                    minimum: 5.0
+                    type: integer
+                  window:
+                    description: When moves may start. At any time if absent.
+                    nullable: true
+                    properties:
+                      days:
+                        description: The days on which the window opens. Every day if empty.
+                        items:
+                          description: A day of the week.
+                          enum:
+                          - Monday
+                          - Tuesday
+                          - Wednesday
+                          - Thursday
+                          - Friday
+                          - Saturday
+                          - Sunday
+                          type: string
+                        maxItems: 7
+                        type: array
+                      end:
+                        description: End as `HH:MM` in UTC. If it is not after `start`, it is on the next day.
+                        maxLength: 5
+                        pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
+                        type: string
+                      start:
+                        description: Start as `HH:MM` in UTC.
+                        maxLength: 5
+                        pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
+                        type: string
+                    required:
+                    - end
+                    - start
+                    type: object
+                type: object
               receipts:
                 default:
                   retention: 24h
@@ -1276,6 +1425,25 @@ spec:
                 x-kubernetes-validations:
                 - message: set at most one of restore.time and restore.revision
                   rule: '!(has(self.time) && has(self.revision))'
+              rollout:
+                description: Rollouts that are checked and rolled back. Disabled when absent.
+                nullable: true
+                properties:
+                  image:
+                    description: |-
+                      Tries a new image on one group first, checks each member, and returns to the previous image
+                      if a check fails.
+                    nullable: true
+                    properties:
+                      timeoutSeconds:
+                        default: 600
+                        description: Time that a member gets to start and catch up, or to serve as leader, from 60 to 86400.
+                        format: int32
+                        maximum: 86400.0
+                        minimum: 60.0
+                        type: integer
+                    type: object
+                type: object
               service:
                 default:
                   type: ClusterIP
@@ -1475,7 +1643,6 @@ spec:
               rule: '!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)'
           status:
             description: Observed state of the cluster.
-            nullable: true
             properties:
               app:
                 description: Hashes of the active and the desired bundle.
@@ -1512,7 +1679,7 @@ spec:
                 description: |-
                   Ready, Accepted, Available, Progressing, Degraded, QuorumAtRisk, StorageAtRisk,
                   StaleSpec, AppDeployed, Archiving, BackupVerified, ReferencesResolved, CertificateValid,
-                  VolumesExpandable, MemoryAtRisk.
+                  VolumesExpandable, MemoryAtRisk, Reconciling, Stalled.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1551,6 +1718,16 @@ spec:
                 description: Forecast days until the first volume is full, as a decimal number. Absent if none is filling.
                 nullable: true
                 type: string
+              exposed:
+                description: The routes of `spec.expose` that may exist.
+                items:
+                  description: A kind of route.
+                  enum:
+                  - Ingress
+                  - HTTPRoute
+                  - LoadBalancer
+                  type: string
+                type: array
               footprint:
                 description: Memory and disk usage, rounded to 5% and updated at most once a minute.
                 nullable: true
@@ -1852,6 +2029,13 @@ spec:
                 type: integer
                 minimum: -2147483648
                 maximum: 2147483647
+              replicasPerGroup:
+                default: 0
+                description: Number of pods in the group that is furthest from `spec.replicas`, for the scale subresource.
+                format: int32
+                type: integer
+                minimum: -2147483648
+                maximum: 2147483647
               restore:
                 description: The source, time and revision that were restored, and warnings about other archives.
                 nullable: true
@@ -1897,6 +2081,72 @@ spec:
                 type: integer
                 minimum: -2147483648
                 maximum: 2147483647
+              rollout:
+                description: The image rollout under `spec.rollout.image`, until it completes.
+                nullable: true
+                properties:
+                  backup:
+                    description: The name of the snapshots that were requested first.
+                    nullable: true
+                    type: string
+                  canaryGroup:
+                    description: The group that gets the image first.
+                    format: int32
+                    type: integer
+                    minimum: -2147483648
+                    maximum: 2147483647
+                  failure:
+                    description: Why the rollout failed.
+                    nullable: true
+                    type: string
+                  image:
+                    description: The new image.
+                    type: string
+                  leaderSince:
+                    description: When that term was first seen.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  leaderTerm:
+                    description: The term in which the canary group has a leader on the new image.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  phase:
+                    description: Its stage.
+                    enum:
+                    - Backup
+                    - Canary
+                    - Spreading
+                    - RolledBack
+                    - Halted
+                    type: string
+                  previousFeatureLevel:
+                    description: The highest feature level that the previous image supports.
+                    format: int32
+                    type: integer
+                    minimum: -2147483648
+                    maximum: 2147483647
+                  previousImage:
+                    description: The last image that all members ran.
+                    type: string
+                  verified:
+                    description: The pods whose state matched that of another member.
+                    items:
+                      type: string
+                    type: array
+                  waitingSince:
+                    description: When the timeout of the current check began.
+                    format: date-time
+                    nullable: true
+                    type: string
+                required:
+                - canaryGroup
+                - image
+                - phase
+                - previousFeatureLevel
+                - previousImage
+                type: object
               selector:
                 description: Selector of the pods, for the scale subresource.
                 nullable: true
@@ -1956,6 +2206,8 @@ spec:
                 - serverName
                 type: object
             type: object
+            default:
+              observedGeneration: -1
         required:
         - spec
         title: FlowerCluster
@@ -1971,7 +2223,7 @@ spec:
       scale:
         labelSelectorPath: .status.selector
         specReplicasPath: .spec.replicas
-        statusReplicasPath: .status.replicas
+        statusReplicasPath: .status.replicasPerGroup
       status: {}
 ---
 # Source: flower-crds/templates/flowerclusters.yaml
@@ -2023,7 +2275,6 @@ spec:
             type: object
           status:
             description: Progress and result of a FlowerBackup.
-            nullable: true
             properties:
               clusterId:
                 description: The value for `spec.restore.clusterId`.
@@ -2033,6 +2284,42 @@ spec:
                 description: When the backup completed or failed.
                 nullable: true
                 type: string
+              conditions:
+                description: Ready once it has completed, Stalled if it has failed, and Reconciling until then.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
               groups:
                 description: The finished snapshots.
                 items:
@@ -2068,6 +2355,11 @@ spec:
                 description: Progress, or the reason for waiting or failing.
                 nullable: true
                 type: string
+              observedGeneration:
+                description: Generation that this status describes.
+                format: int64
+                nullable: true
+                type: integer
               phase:
                 default: Pending
                 description: Pending, Running, Completed or Failed.
@@ -2082,10 +2374,211 @@ spec:
                 nullable: true
                 type: string
             type: object
+            default:
+              observedGeneration: -1
         required:
         - spec
         title: FlowerBackup
         type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# Source: flower-crds/templates/flowerclusters.yaml
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: flowerpartitions.flowerdb.dev
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: flowerdb.dev
+  names:
+    kind: FlowerPartition
+    plural: flowerpartitions
+    singular: flowerpartition
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - jsonPath: .status.group
+      name: Group
+      type: integer
+    - jsonPath: .status.size
+      name: Size
+      type: string
+    - jsonPath: .status.state
+      name: State
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: 'One tenant of a FlowerCluster: its partition, group and quota.'
+        properties:
+          spec:
+            description: A tenant's partition, with its placement and quota.
+            properties:
+              clusterName:
+                description: A FlowerCluster in the same namespace.
+                maxLength: 40
+                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+                x-kubernetes-validations:
+                - message: clusterName cannot change; create another FlowerPartition
+                  rule: self == oldSelf
+              deletionPolicy:
+                default: Retain
+                description: Whether deleting this object keeps the partition (`Retain`) or destroys it (`Delete`).
+                enum:
+                - Retain
+                - Delete
+                type: string
+              group:
+                description: |-
+                  The group that holds the partition. Changing it moves the partition. If absent, the cluster
+                  chooses, and rebalancing may move it.
+                format: int32
+                maximum: 63.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              partitionName:
+                description: Name of the partition. Defaults to `metadata.name`. An existing partition is adopted.
+                maxLength: 63
+                nullable: true
+                pattern: ^[a-z0-9][-_a-z0-9]*$
+                type: string
+              quota:
+                default: {}
+                description: Limits of the partition. An absent one is unlimited.
+                properties:
+                  callsPerSecond:
+                    description: Calls per second on each node. Mutations count on the leader.
+                    format: int64
+                    maximum: 9007199254740991.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  storedBytes:
+                    description: Stored bytes on one replica.
+                    maxLength: 32
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                    x-kubernetes-int-or-string: true
+                  watches:
+                    description: Open watches on each node.
+                    format: int64
+                    maximum: 9007199254740991.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                type: object
+            required:
+            - clusterName
+            type: object
+            x-kubernetes-validations:
+            - message: partitionName cannot change; create another FlowerPartition
+              rule: 'has(self.partitionName) ? has(oldSelf.partitionName) && self.partitionName == oldSelf.partitionName : !has(oldSelf.partitionName)'
+          status:
+            description: Observed state of the partition.
+            properties:
+              clusterId:
+                description: ID of the database in which the partition was last seen.
+                nullable: true
+                type: string
+              conditions:
+                description: Ready, and Reconciling or Stalled while it is False.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              group:
+                description: The group that holds the partition.
+                format: int32
+                minimum: 0.0
+                nullable: true
+                type: integer
+                maximum: 2147483647
+              observedGeneration:
+                description: Generation that this status describes.
+                format: int64
+                nullable: true
+                type: integer
+              size:
+                description: '`storedBytes` with a unit.'
+                nullable: true
+                type: string
+              state:
+                default: Pending
+                description: Pending, Active, Moving, Unavailable or Deleting.
+                enum:
+                - Pending
+                - Active
+                - Moving
+                - Unavailable
+                - Deleting
+                type: string
+              storedBytes:
+                description: Stored bytes on one replica, updated when they change by more than 10% and 1 KiB.
+                format: int64
+                minimum: 0.0
+                nullable: true
+                type: integer
+            type: object
+            default:
+              observedGeneration: -1
+        required:
+        - spec
+        title: FlowerPartition
+        type: object
+        x-kubernetes-validations:
+        - message: metadata.name is not a valid partition name; use at most 63 characters and no dots, or set spec.partitionName
+          rule: has(self.spec.partitionName) || self.metadata.name.matches('^[a-z0-9][-a-z0-9]{0,62}$')
+    selectableFields:
+    - jsonPath: .spec.clusterName
+    - jsonPath: .spec.partitionName
     served: true
     storage: true
     subresources:

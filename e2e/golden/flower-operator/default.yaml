@@ -4843,6 +4843,619 @@ data:
      ]
     }
 ---
+# Source: flower-operator/templates/dashboards.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: flower-operator-dashboard-tenants
+  namespace: flower-system
+  labels:
+    app.kubernetes.io/name: flower-operator
+    app.kubernetes.io/instance: flower-operator
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: flower-operator-0.2.0
+    grafana_dashboard: "1"
+data:
+  flower-tenants.json: |-
+    {
+     "uid": "flower-tenants",
+     "title": "Flower / Tenants",
+     "description": "The partitions of one cluster that use the most disk, CPU, calls and watches, and their quotas.",
+     "tags": [
+      "flower"
+     ],
+     "editable": true,
+     "schemaVersion": 39,
+     "version": 1,
+     "refresh": "30s",
+     "time": {
+      "from": "now-1h",
+      "to": "now"
+     },
+     "timezone": "",
+     "links": [
+      {
+       "type": "dashboards",
+       "title": "Flower",
+       "tags": [
+        "flower"
+       ],
+       "asDropdown": false,
+       "includeVars": true,
+       "keepTime": true
+      }
+     ],
+     "templating": {
+      "list": [
+       {
+        "name": "datasource",
+        "type": "datasource",
+        "label": "Data source",
+        "query": "prometheus",
+        "refresh": 1
+       },
+       {
+        "name": "namespace",
+        "type": "query",
+        "label": "Namespace",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader, namespace)",
+        "refresh": 2,
+        "sort": 1,
+        "includeAll": false,
+        "multi": false
+       },
+       {
+        "name": "cluster",
+        "type": "query",
+        "label": "Cluster",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader{namespace=\"$namespace\"}, flower_cluster)",
+        "refresh": 2,
+        "sort": 1,
+        "includeAll": false,
+        "multi": false
+       },
+       {
+        "name": "group",
+        "type": "query",
+        "label": "Group",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"}, flower_group)",
+        "refresh": 2,
+        "sort": 3,
+        "includeAll": true,
+        "multi": true,
+        "allValue": ".*",
+        "current": {
+         "text": "All",
+         "value": "$__all"
+        }
+       }
+      ]
+     },
+     "annotations": {
+      "list": []
+     },
+     "panels": [
+      {
+       "id": 1,
+       "type": "timeseries",
+       "title": "Stored data",
+       "description": "The ten largest partitions of each group, and _. One replica, without receipts.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 0,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (partition) (flower_partition_stored_bytes{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "{{partition}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "bytes",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 2,
+       "type": "timeseries",
+       "title": "CPU time",
+       "description": "Worker time over the last minute, in cores, from the ten busiest partitions of each node.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 12,
+        "y": 0,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (partition) (flower_partition_cpu_cores{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "{{partition}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 3,
+       "type": "timeseries",
+       "title": "Calls",
+       "description": "Admitted calls over the last minute, from the ten busiest partitions of each node.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 8,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (partition) (flower_partition_calls_per_second{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "{{partition}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 4,
+       "type": "timeseries",
+       "title": "Open watches",
+       "description": "From the ten partitions with the most watches on each node.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 12,
+        "y": 8,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (partition) (flower_partition_watches{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "{{partition}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 5,
+       "type": "timeseries",
+       "title": "Storage quota used",
+       "description": "The partitions that are closest to their quota of stored bytes.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 16,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (partition) (flower_partition_quota_used_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", quota=\"storage\"})",
+         "legendFormat": "{{partition}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "percentunit",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 6,
+       "type": "timeseries",
+       "title": "Call quota used",
+       "description": "The average over the last minute, on the node where it is highest. Bursts can be refused below 100%.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 8,
+        "y": 16,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (partition) (flower_partition_quota_used_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", quota=\"calls\"})",
+         "legendFormat": "{{partition}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "percentunit",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 7,
+       "type": "timeseries",
+       "title": "Watch quota used",
+       "description": "On the node where it is highest.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 16,
+        "y": 16,
+        "w": 8,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (partition) (flower_partition_quota_used_ratio{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", quota=\"watches\"})",
+         "legendFormat": "{{partition}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "percentunit",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 8,
+       "type": "timeseries",
+       "title": "Refusals by partition",
+       "description": "Requests and timer runs that a quota refused in the last minute.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 24,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (partition, quota) (flower_partition_refusals_per_second{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "{{partition}}: {{quota}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 9,
+       "type": "timeseries",
+       "title": "Refusals by quota",
+       "description": "In all partitions.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 12,
+        "y": 24,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "sum by (quota) (rate(flower_quota_refusals_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))",
+         "legendFormat": "{{quota}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      }
+     ]
+    }
+---
 # Source: flower-operator/templates/aggregated-roles.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -4858,7 +5471,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
     verbs: [get, list, watch]
 ---
 # Source: flower-operator/templates/aggregated-roles.yaml
@@ -4876,10 +5489,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
     verbs: [get, list, watch]
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale, flowerbackups]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: flower-operator/templates/aggregated-roles.yaml
@@ -4897,10 +5510,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
     verbs: [get, list, watch]
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale, flowerbackups]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: flower-operator/templates/rbac.yaml
@@ -4924,9 +5537,13 @@ rules:
   - apiGroups: [flowerdb.dev]
     resources: [flowerbackups]
     verbs: [list, watch]
-  # Write the status of both kinds.
+  # Reconcile FlowerPartitions. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters/status, flowerbackups/status]
+    resources: [flowerpartitions]
+    verbs: [list, watch, patch]
+  # Write the status of all three kinds.
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status]
     verbs: [update]
   # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
   # it, without its pods, when the claim template changes.
@@ -4970,6 +5587,18 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, create, patch, delete]
+  # Manage the routes of spec.expose.
+  - apiGroups: [networking.k8s.io]
+    resources: [ingresses]
+    verbs: [get, create, patch, delete]
+  # The same for the Gateway API.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [httproutes]
+    verbs: [get, create, patch, delete]
+  # Delete the LoadBalancer Service when it is removed from spec.expose.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [delete]
   # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -4996,9 +5625,10 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumes]
     verbs: [get]
+  # The same, and move leaders off cordoned nodes.
   - apiGroups: [""]
     resources: [nodes]
-    verbs: [list]
+    verbs: [list, watch]
   # Check that a class exists, and whether it allows expansion, before replacing a volume.
   - apiGroups: [storage.k8s.io]
     resources: [storageclasses]

@@ -56,9 +56,13 @@ rules:
   - apiGroups: [flowerdb.dev]
     resources: [flowerbackups]
     verbs: [list, watch]
-  # Write the status of both kinds.
+  # Reconcile FlowerPartitions. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters/status, flowerbackups/status]
+    resources: [flowerpartitions]
+    verbs: [list, watch, patch]
+  # Write the status of all three kinds.
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status]
     verbs: [update]
   # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
   # it, without its pods, when the claim template changes.
@@ -102,6 +106,18 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, create, patch, delete]
+  # Manage the routes of spec.expose.
+  - apiGroups: [networking.k8s.io]
+    resources: [ingresses]
+    verbs: [get, create, patch, delete]
+  # The same for the Gateway API.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [httproutes]
+    verbs: [get, create, patch, delete]
+  # Delete the LoadBalancer Service when it is removed from spec.expose.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [delete]
   # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
@@ -133,9 +149,13 @@ rules:
   - apiGroups: [flowerdb.dev]
     resources: [flowerbackups]
     verbs: [list, watch]
-  # Write the status of both kinds.
+  # Reconcile FlowerPartitions. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters/status, flowerbackups/status]
+    resources: [flowerpartitions]
+    verbs: [list, watch, patch]
+  # Write the status of all three kinds.
+  - apiGroups: [flowerdb.dev]
+    resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status]
     verbs: [update]
   # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
   # it, without its pods, when the claim template changes.
@@ -179,6 +199,18 @@ rules:
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, create, patch, delete]
+  # Manage the routes of spec.expose.
+  - apiGroups: [networking.k8s.io]
+    resources: [ingresses]
+    verbs: [get, create, patch, delete]
+  # The same for the Gateway API.
+  - apiGroups: [gateway.networking.k8s.io]
+    resources: [httproutes]
+    verbs: [get, create, patch, delete]
+  # Delete the LoadBalancer Service when it is removed from spec.expose.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [delete]
   # Publish events.
   - apiGroups: [events.k8s.io]
     resources: [events]
