@@ -147,7 +147,7 @@ async fn install_operator(fixture: &Fixture, flavor: Flavor) -> Result<()> {
 }
 
 /// Changes the operator's version, and with it the default node image. That must neither change
-/// the pod template nor restart a pod.
+/// the pod template nor restart a pod. Only the first release rewrites newer templates.
 async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
     let (before, template) = (flower.incarnations().await?, pod_template(flower).await?);
     install_operator(&flower.fixture, flavor).await?;
@@ -167,7 +167,7 @@ async fn switch_operator(flower: &Flower, flavor: Flavor) -> Result<()> {
     );
     let now = pod_template(flower).await?;
     ensure!(
-        now == template,
+        now == template || flavor == WITHOUT_TIMERS,
         "the pod template changed from {template} to {now}"
     );
     Ok(())

@@ -6,6 +6,7 @@ use super::{
     groups::Group,
     maintain, metadata,
     observe::{
+        self,
         observed::{AppView, Observed},
         raft_view::RaftView,
     },
@@ -153,6 +154,13 @@ fn manifests(cluster: &ValidatedCluster, observed: &Observed, plan: &Plan) -> Ve
     }
     let mut all = build::build(&cluster, plan.statefulset_replicas, observed.pod_monitors);
     all.retain(|one| one.kind != build::Kind::StatefulSet || !observed.statefulset_terminating());
+    if let Some(set) = all
+        .iter_mut()
+        .find(|one| one.kind == build::Kind::StatefulSet)
+        && let Some(live) = observe::live(observed, set)
+    {
+        build::statefulset::keep_first_template(set, &cluster, live);
+    }
     all
 }
 

@@ -10,7 +10,7 @@ use super::{
     plan::{case, check},
     support::{
         case::Case,
-        world::{World, address},
+        world::{SET, World, address},
     },
 };
 
@@ -285,4 +285,33 @@ async fn a_deferred_deployment_blocks_nothing_else() {
     ctx.settings.poll = Duration::ZERO;
     world.settle().await;
     assert!(world.is("AppDeployed") && world.is("Ready"));
+}
+
+#[tokio::test]
+async fn a_template_of_the_first_release_is_kept_until_the_spec_changes_it() {
+    let mut world = World::formed(json!({})).await;
+    let template = |world: &World| world.api.get(SET).unwrap()["spec"]["template"].clone();
+    world.change(SET, |set| {
+        set["metadata"]["annotations"] = json!({});
+        let annotations = &mut set["spec"]["template"]["metadata"]["annotations"];
+        annotations
+            .as_object_mut()
+            .unwrap()
+            .remove("flowerdb.dev/template-value-hash");
+    });
+    let pods = world.uids("pods");
+    world.settle().await;
+    let kept = template(&world);
+    assert_eq!(
+        kept["metadata"]["annotations"].as_object().unwrap().len(),
+        1
+    );
+    assert!(kept["spec"]["topologySpreadConstraints"].is_null());
+    assert_eq!(world.uids("pods"), pods);
+    world.api.take_log();
+    world.pass().await;
+    assert!(world.api.take_log().iter().all(|seen| seen.method == "GET"));
+    world.edit(|spec| spec["image"] = json!("registry.example/flower:2"));
+    world.settle().await;
+    assert!(template(&world)["spec"]["topologySpreadConstraints"].is_array());
 }

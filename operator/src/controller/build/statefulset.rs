@@ -6,7 +6,7 @@
 use flower_api::{limits::MIB, ports, sizing::CachePolicy};
 use serde_json::{Map, Value, json};
 
-use super::{CONTAINER, Kind, Manifest, hash, manifest, mounts};
+use super::{CONTAINER, Kind, Manifest, hash, manifest, mounts, sealed};
 use crate::{
     amount,
     controller::{metadata::Common, observe::observed::Observed, validate::ValidatedCluster},
@@ -102,13 +102,37 @@ pub fn equivalent_template(cluster: &ValidatedCluster, observed: &Observed) -> O
         .cloned()
 }
 
-/// The complete pod template. Additions made here are not hashed: they reach a pod when it is
-/// next recreated, so upgrading or rolling back the operator restarts nothing.
-pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
+/// Keeps a live template of the first release while the spec leaves it unchanged, because an
+/// operator upgrade alone must not change it. Only that release's templates lack the value hash.
+pub(crate) fn keep_first_template(
+    manifest: &mut Manifest,
+    cluster: &ValidatedCluster,
+    live: &Value,
+) {
+    let annotations = &live["spec"]["template"]["metadata"]["annotations"];
+    if annotations[labels::VALUE_HASH].is_null()
+        && annotations[labels::TEMPLATE_HASH] == template_hash(cluster)
+    {
+        manifest.object["spec"]["template"] = first_template(cluster);
+        manifest.object = sealed(manifest.object.take());
+    }
+}
+
+/// The pod template of the first release.
+fn first_template(cluster: &ValidatedCluster) -> Value {
     let mut template = bare_template(cluster);
     Common::for_pods(cluster).fill(&mut template["metadata"]);
+    template["metadata"]["annotations"][labels::TEMPLATE_HASH] = json!(template_hash(cluster));
+    // Lets the conditions quote the last log line of a node that cannot start.
+    template["spec"]["containers"][0]["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
+    template
+}
+
+/// The complete pod template. Additions made here are not hashed, so rolling back the operator
+/// restarts nothing.
+pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
+    let mut template = first_template(cluster);
     let annotations = &mut template["metadata"]["annotations"];
-    annotations[labels::TEMPLATE_HASH] = json!(template_hash(cluster));
     annotations[labels::VALUE_HASH] = json!(value_hash(cluster));
     annotations[labels::SHAPE_HASH] = json!(shape_hash(cluster));
     let default_container = &mut annotations["kubectl.kubernetes.io/default-container"];
@@ -124,8 +148,6 @@ pub(crate) fn template(cluster: &ValidatedCluster) -> Value {
         }]);
     }
     let container = &mut template["spec"]["containers"][0];
-    // Lets the conditions quote the last log line of a node that cannot start.
-    container["terminationMessagePolicy"] = json!("FallbackToLogsOnError");
     // A pod restored into another namespace must advertise that namespace, or its node could
     // not tell that its volume is a copy.
     let mut variables = vec![field_variable(NAMESPACE_VARIABLE, "metadata.namespace")];
