@@ -40,7 +40,7 @@ pub(super) enum Step {
     Report(Progress),
 }
 
-/// What is known about a cluster in one reconciliation.
+/// The state of a cluster in one reconciliation.
 pub(super) struct Planner<'a> {
     cluster: Option<&'a Cluster>,
     /// The partitions, or why they are unknown.

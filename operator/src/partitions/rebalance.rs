@@ -30,7 +30,7 @@ pub(super) struct Rebalance {
     pub note: String,
 }
 
-/// What rebalancing remembers about one cluster.
+/// The rebalancing state of one cluster.
 pub(super) struct Rebalancer {
     /// Moving average of each partition's CPU cores.
     loads: HashMap<String, f64>,

@@ -19,7 +19,7 @@ struct Attempt {
     delay: Duration,
     /// Absent while a move outlasts its request.
     ended: Option<Instant>,
-    /// What to report if the action turns out to be needed again.
+    /// The status to report if the action turns out to be needed again.
     failure: Option<Progress>,
 }
 
