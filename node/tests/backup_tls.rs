@@ -4,6 +4,7 @@ mod backup;
 mod clocks;
 mod faults;
 mod groups;
+mod in_place;
 mod s3;
 mod tenants;
 mod tls;

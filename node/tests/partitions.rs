@@ -1,9 +1,11 @@
 //! Partitions and groups on real nodes. The simulator covers crashes during moves.
 
+mod canaries;
 mod cluster;
 mod deployments;
 mod isolation;
 mod quotas;
+mod removal;
 
 use cluster::{APP, Cluster};
 use serde_json::json;

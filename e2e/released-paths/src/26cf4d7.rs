@@ -111,7 +111,7 @@ items!(flower_api::partitions::code { BUSY CONFLICT GROUP_UNAVAILABLE MOVE_FAILE
 fields!(flower_api::partitions::NodeAddress { client: _, admin: _ });
 fields!(flower_api::partitions::GroupAddresses { group: _, nodes: _ });
 fields!(flower_api::partitions::SetGroups { fence: _, groups: _ });
-fields!(flower_api::partitions::Partitioning { groups: _, partitions: _, deploying: _, failed: _ });
+fields!(flower_api::partitions::Partitioning { groups: _, partitions: _, deploying: _, failed: _, .. }); // Extended in 0.2.0.
 fields!(flower_api::partitions::Create { name: _, group: _, for_import: _ });
 fields!(flower_api::partitions::Delete { name: _, confirm: _ });
 fields!(flower_api::partitions::Move { name: _, group: _ });

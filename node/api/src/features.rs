@@ -16,10 +16,10 @@ impl FeatureLevel {
     pub const PARTITIONS: Self = Self(2);
     /// Access rules, staged deployments, and the extended index and field types.
     pub const APPLICATIONS: Self = Self(3);
-    /// Quotas of partitions.
-    pub const QUOTAS: Self = Self(4);
+    /// Quotas, restores of single partitions, canaries, and the removal of groups.
+    pub const TENANTS: Self = Self(4);
     /// The highest level that this build supports.
-    pub const SUPPORTED: Self = Self::QUOTAS;
+    pub const SUPPORTED: Self = Self::TENANTS;
 }
 
 impl fmt::Display for FeatureLevel {
@@ -29,7 +29,7 @@ impl fmt::Display for FeatureLevel {
             Self::JOBS => f.write_str(" (timers and queues)"),
             Self::PARTITIONS => f.write_str(" (partitions and groups)"),
             Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
-            Self::QUOTAS => f.write_str(" (quotas)"),
+            Self::TENANTS => f.write_str(" (tenant operations)"),
             _ => Ok(()),
         }
     }

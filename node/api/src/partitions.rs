@@ -1,6 +1,9 @@
 //! Admin API for partitions and for clusters of several Raft groups.
 
+mod canary;
 mod quota;
+mod restore;
+mod shrink;
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +13,12 @@ use crate::{
     report::{BuildInfo, FailedBuildInfo},
 };
 
+pub use canary::{CanaryInfo, CanaryList, InspectCanaries, MAX_CANARIES, StartCanaries};
 pub use quota::{MAX_QUOTA, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage};
+pub use restore::{
+    MAX_OMITTED_TIMERS, OfRestore, PartitionRestore, RestorePartition, RestorePhase,
+};
+pub use shrink::{Shrink, Shrunk};
 
 /// Most groups in a cluster.
 pub const MAX_GROUPS: u32 = 64;
@@ -38,6 +46,20 @@ pub mod path {
     pub const MOVE: &str = "/v1/admin/partitions/move";
     /// Takes [`SetQuota`](super::SetQuota).
     pub const QUOTA: &str = "/v1/admin/partitions/quota";
+    /// Takes [`RestorePartition`](super::RestorePartition).
+    pub const RESTORE: &str = "/v1/admin/partitions/restore";
+    /// Takes [`OfRestore`](super::OfRestore), and returns the replaced data to the partition.
+    pub const UNDO_RESTORE: &str = "/v1/admin/partitions/restore/undo";
+    /// Takes [`OfRestore`](super::OfRestore), and deletes the replaced data.
+    pub const DISCARD_UNDO: &str = "/v1/admin/partitions/restore/discard";
+    /// Takes [`Shrink`](super::Shrink).
+    pub const SHRINK: &str = "/v1/admin/groups/shrink";
+    /// Takes [`StartCanaries`](super::StartCanaries).
+    pub const START_CANARIES: &str = "/v1/admin/canaries/start";
+    /// Takes [`InspectCanaries`](super::InspectCanaries).
+    pub const INSPECT_CANARIES: &str = "/v1/admin/canaries/inspect";
+    /// Returns all canaries to the cluster's bundle. Takes no body.
+    pub const STOP_CANARIES: &str = "/v1/admin/canaries/stop";
     /// Prefix of the admin routes for a single partition.
     pub const SCOPE: &str = "/v1/admin/p/";
 
@@ -52,7 +74,7 @@ pub const WARNING: &str = "warning: ";
 
 /// Error codes.
 pub mod code {
-    /// The partition is being moved. Repeat the request to wait for the move.
+    /// The partition is being moved or restored. Repeat the request to wait for that.
     pub const MOVING: &str = "partition-moving";
     /// Another operation on the partition must finish first.
     pub const BUSY: &str = "partition-busy";
@@ -65,6 +87,10 @@ pub mod code {
     pub const REJECTED: &str = "partitions-rejected";
     /// No node of the group responded.
     pub const GROUP_UNAVAILABLE: &str = "group-unavailable";
+    /// The group is being removed, and accepts no partitions.
+    pub const GROUP_CLOSED: &str = "group-closed";
+    /// No restore with this id has run in the partition.
+    pub const UNKNOWN_RESTORE: &str = "unknown-restore";
     /// The write would take the partition above its quota of stored bytes.
     pub const STORAGE_QUOTA: &str = "storage-quota-exceeded";
     /// The partition has used its quota of calls per second on this node.
@@ -117,7 +143,7 @@ pub struct GroupAddresses {
 pub struct SetGroups {
     /// Precondition.
     pub fence: Fence,
-    /// All groups, numbered from 0. A registered group cannot be left out.
+    /// All groups, numbered from 0. Only [`Shrink`] removes a registered group.
     pub groups: Vec<GroupAddresses>,
 }
 
@@ -133,6 +159,10 @@ pub struct Partitioning {
     pub deploying: u64,
     /// Those of them that rejected it and keep their previous version.
     pub failed: u64,
+    /// Those of them that run a canary's bundle.
+    pub canaries: u64,
+    /// Whether the group is being removed, and accepts no partitions.
+    pub closed: bool,
 }
 
 /// Creates a partition. Idempotent; the response is a [`Placement`].
@@ -190,7 +220,7 @@ pub enum PartitionState {
     Active,
     /// Serves requests while it is copied to another group.
     Outgoing,
-    /// Paused for the last step of a move.
+    /// Paused for the last step of a move or a restore.
     Frozen,
     /// Being copied from another group.
     Incoming,

@@ -1,6 +1,7 @@
 //! `flower partition`, and the `--partition` option of other commands.
 
 mod quota;
+mod restore;
 
 use std::time::{Duration, Instant};
 
@@ -105,6 +106,12 @@ enum Action {
     /// A limit that is not given stays as it is. The first quota in a group raises its feature level,
     /// which rules out older releases.
     Quota(quota::QuotaArgs),
+    /// Roll a partition back to a time from the cluster's backups, or undo that.
+    ///
+    /// The partition serves while the backup is read, then pauses while its data is exchanged. If
+    /// this command is interrupted before the pause, the partition keeps its data. The first
+    /// restore in a group raises its feature level, which rules out older releases.
+    Restore(restore::RestoreArgs),
 }
 
 pub(super) async fn partition(args: PartitionArgs, output: Output) -> Result<(), Failure> {
@@ -112,6 +119,7 @@ pub(super) async fn partition(args: PartitionArgs, output: Output) -> Result<(),
     let (placement, done) = match args.action {
         Action::List => return list(&client, &at, output).await,
         Action::Quota(args) => return quota::quota(&client, &at, args, output).await,
+        Action::Restore(args) => return restore::restore(&client, &at, args, output).await,
         Action::Create {
             name,
             group,

@@ -113,7 +113,7 @@ impl RestoreArgs {
     }
 }
 
-fn parse_time(text: &str) -> Result<u64, &'static str> {
+pub(super) fn parse_time(text: &str) -> Result<u64, &'static str> {
     let time = text.trim().parse::<jiff::Timestamp>().ok();
     time.and_then(|time| time.as_millisecond().try_into().ok())
         .ok_or("expected a date and time with a UTC offset, such as 2026-03-01T09:30:00Z")

@@ -4,12 +4,15 @@
 //! partition as if it were `_`, and [`Partition::patch`] and [`Partition::reads`] translate the
 //! results back into stored keys.
 
+pub mod canary;
 pub mod catalog;
 mod command;
 mod keys;
 mod lifecycle;
 pub mod quota;
 mod records;
+pub mod removal;
+pub mod restore;
 mod rollout;
 #[cfg(test)]
 mod tests;

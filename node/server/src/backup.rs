@@ -14,6 +14,7 @@ mod leader;
 pub mod lineage;
 mod maintenance;
 mod origin;
+mod partition;
 pub mod plan;
 mod providers;
 mod restore;
@@ -33,7 +34,7 @@ use flower_api::{
     backup::{self, BackupStatus, Job, MAX_NAME_BYTES, Restore, TakeBackup},
     wire::{self, Problem},
 };
-use flower_engine::{Space, View, key::meta};
+use flower_engine::{Space, View, key::meta, partition::removal};
 use parking_lot::Mutex;
 
 use crate::{
@@ -44,9 +45,10 @@ use crate::{
 };
 use catalog::Document;
 use format::{HEAD, Head};
-use job::Tracker;
+pub(crate) use job::Tracker;
 use leader::Leader;
 use origin::restored_from;
+pub(crate) use partition::Archived;
 pub(crate) use restore::Mode;
 pub use restore::rejoin_timeline;
 use store::Folder;
@@ -128,12 +130,20 @@ impl Backups {
         }
     }
 
+    fn archive(&self) -> Result<&Archive, Problem> {
+        self.archive.as_deref().ok_or_else(|| {
+            let why = "backups are not configured; set FLOWER_BACKUP_URL on every node";
+            Problem::new(409, backup::DISABLED, "Backups disabled", why)
+        })
+    }
+
+    pub fn check_enabled(&self) -> Result<(), Problem> {
+        self.archive().map(drop)
+    }
+
     /// Starts or polls a snapshot or drill.
     pub fn request(&self, call: TakeBackup) -> Result<Job, Problem> {
-        if self.archive.is_none() {
-            let why = "backups are not configured; set FLOWER_BACKUP_URL on every node";
-            return Err(Problem::new(409, backup::DISABLED, "Backups disabled", why));
-        }
+        self.check_enabled()?;
         if !(1..=MAX_NAME_BYTES).contains(&call.name.len()) {
             let why = format!("the backup name must be 1 to {MAX_NAME_BYTES} bytes long");
             return Err(Problem::new(
@@ -202,14 +212,16 @@ impl Archive {
         ))
     }
 
-    fn recovery(&self) -> u32 {
-        self.consensus.me().recovery().map_or(0, |last| last.number)
+    /// The number of the current timeline.
+    fn recovery(&self) -> Result<u32> {
+        let recoveries = self.consensus.me().recovery().map_or(0, |last| last.number);
+        Ok(removal::first_timeline(&*self.consensus.view())?.saturating_add(recoveries))
     }
 
     async fn timeline(&self) -> Result<Folder> {
         Ok(catalog::timeline_folder(
             &self.group().await?,
-            self.recovery(),
+            self.recovery()?,
         ))
     }
 

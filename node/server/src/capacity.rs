@@ -118,6 +118,14 @@ impl Monitor {
             .consensus
             .resize_value_cache(plan.value_cache_bytes)
             .await;
-        self.sizing.lock().plan = Some(plan);
+        let mut sizing = self.sizing.lock();
+        if sizing
+            .plan
+            .replace(plan)
+            .is_some_and(|old| old.limit_bytes != plan.limit_bytes)
+        {
+            // Misses under the old limit must not justify raising the new one.
+            sizing.history = History::default();
+        }
     }
 }

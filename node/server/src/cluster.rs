@@ -1,11 +1,14 @@
 mod admin;
 mod background;
+mod canaries;
 mod deploy;
 pub(crate) mod groups;
 mod locate;
 mod mover;
 mod registration;
+mod removal;
 mod restored;
+mod restorer;
 mod rollout;
 pub(crate) mod rpc;
 mod staging;
@@ -17,14 +20,16 @@ use std::sync::Arc;
 
 use flower_api::wire::Problem;
 
-use crate::group::Group;
+use crate::{backup::Backups, group::Group};
 use admin::Placements;
 use groups::Groups;
 use registration::Registrar;
+use restorer::Restorer;
 use validation::Validator;
 
 pub(crate) use deploy::{Deployer, Reach};
 pub(crate) use restored::Loss;
+pub(crate) use restorer::Action as RestoreAction;
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
@@ -33,15 +38,20 @@ pub(crate) struct Coordinator {
     pub group: Arc<Group>,
     pub groups: Groups,
     validator: Arc<Validator>,
+    restorer: Arc<Restorer>,
+    /// Held while groups are registered or removed.
+    registering: tokio::sync::Mutex<()>,
 }
 
 impl Coordinator {
-    pub fn new(group: &Arc<Group>) -> Self {
+    pub fn new(group: &Arc<Group>, backups: &Arc<Backups>) -> Self {
         let settings = &group.settings;
         let (response_bytes, streams) = (settings.response_bytes(), settings.watches.watches);
         Self {
             groups: Groups::new(&group.env, &group.consensus, response_bytes, streams),
             validator: Arc::new(Validator::new(group.clone())),
+            restorer: Arc::new(Restorer::new(group.clone(), backups.clone())),
+            registering: tokio::sync::Mutex::default(),
             group: group.clone(),
         }
     }

@@ -22,7 +22,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::env::{Env, LaneId, LaneLocal, Mono};
 use isolates::WorkerState;
 pub use isolates::{Call, Isolates};
-pub(crate) use meters::{Meters, WatchSlot};
+pub(crate) use meters::{Meters, Outcomes, WatchSlot};
 use pool::{Done, Evaluation, Job, Pool};
 pub(crate) use problems::no_worker;
 use problems::{

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub use self::{
     reader::ImageReader,
-    receiving::{Received, Receiving, Verified},
+    receiving::{Readable, Received, Receiving, Verified},
 };
 use crate::{error::Fatal, record::LogPosition, view::Totals};
 

@@ -33,7 +33,7 @@ pub use data_dir::{
 };
 pub use disk::{Disk, DiskSpace, FileName, RealDisk};
 pub use error::{Fatal, OpenError};
-pub use image::{ImageError, ImageReader, Received, Receiving, Verified};
+pub use image::{ImageError, ImageReader, Readable, Received, Receiving, Verified};
 pub use log::{Bounds, Flushed, Log, LogReader, LogStats};
 pub use record::{BadRecord, LogPosition, LogRecord, Payload};
 pub use recovery::Accepted;

@@ -27,7 +27,7 @@ use crate::{
 
 mod filter;
 mod partitions;
-mod stored;
+pub(crate) mod stored;
 #[cfg(all(test, feature = "sim"))]
 mod tests;
 
@@ -165,7 +165,7 @@ impl StateView {
         };
         Ok(Self {
             sizes,
-            stored: Arc::new(Stored::open(&txn, open)?),
+            stored: Arc::new(Stored::open(&txn, Some(open))?),
             buffered: Layers::default(),
             filter: Filter::default(),
             seq: seq_of(standing.applied),

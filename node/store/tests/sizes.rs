@@ -145,7 +145,7 @@ fn a_measurement_is_exact_despite_writes_between_its_steps() {
 
 #[test]
 fn sizes_are_saved_once_the_group_uses_quotas() {
-    let mut fixture = Fixture::new(FeatureLevel::QUOTAS);
+    let mut fixture = Fixture::new(FeatureLevel::TENANTS);
     for _ in 0..3 {
         fixture.restart();
         fixture.check();

@@ -32,6 +32,9 @@ const purge = timer("purge", {{ args: {{}} }}, (tx) => {{
   for (const row of tx.notes.range().all()) tx.notes.delete(row.id);
 }});
 export const add = mutation({{ args: {{}} }}, (tx) => tx.notes.insert({{ value: 1 }}));
+export const fill = mutation({{ args: {{}} }}, (tx) => {{
+  for (let value = 0; value < 1000; value++) tx.notes.insert({{ value }});
+}});
 export const doom = mutation({{ args: {{}} }}, (tx) => (purge.set(tx, {{}}, {{ afterMs: 500 }}), mail.send(tx, {{}}), tx.now));
 export const take = mutation({{ args: {{}} }}, (tx) => mail.claim(tx, {{}}).length);
 export const count = query({{ args: {{}} }}, (db) => db.notes.range().count());
@@ -40,11 +43,11 @@ export const count = query({{ args: {{}} }}, (db) => db.notes.range().count());
 }
 
 /// Two groups, with two rows in the partition `acme` of group 1.
-fn cluster(site: &Site) -> [Node; 2] {
+pub fn cluster(site: &Site) -> [Node; 2] {
     let nodes = [site.start("a", 0), site.start("b", 1)];
     nodes.iter().for_each(form);
     register(nodes.each_ref()).unwrap();
-    deploy(site, &nodes[0], false);
+    deploy(site, &nodes[0], false, "");
     site.run(&nodes[0], &["partition", "create", "acme", "--group", "1"]);
     for _ in 0..2 {
         call_in(&nodes[0], "acme/m/add", &json!({}), None);
@@ -53,17 +56,17 @@ fn cluster(site: &Site) -> [Node; 2] {
     nodes
 }
 
-fn form(node: &Node) {
+pub fn form(node: &Node) {
     let call = from_value(bootstrap(node, "live")).unwrap();
     wait(node.admin_client().bootstrap(&node.admin(), &call)).unwrap();
 }
 
-fn deploy(site: &Site, node: &Node, strict: bool) {
-    write(site.0.path(), "app.js", &app(strict));
+pub fn deploy(site: &Site, node: &Node, strict: bool, more: &str) {
+    write(site.0.path(), "app.js", &(app(strict) + more));
     site.run(node, &["deploy", &site.path("app.js")]);
 }
 
-fn count(node: &Node, partition: &str) -> Value {
+pub fn count(node: &Node, partition: &str) -> Value {
     eventually("the partition responds", || {
         let answer = send(node, &format!("{partition}/q/count"), &json!({}), None);
         (answer.status == 200).then(|| serde_json::from_slice(&answer.body).unwrap())
@@ -155,7 +158,7 @@ fn an_import_says_that_it_stays_on_an_old_application() {
     for name in ["acme", "same"] {
         site.run(&nodes[0], &["partition", "delete", name, "--confirm", name]);
     }
-    deploy(&site, &nodes[0], true);
+    deploy(&site, &nodes[0], true, "");
     let warning = import("old").to_string();
     assert!(
         warning.contains("stays on the export's application"),

@@ -7,7 +7,10 @@ use std::{
     path::PathBuf,
 };
 
-use flower_api::admin::AdminApi;
+use flower_api::{
+    admin::AdminApi,
+    transport::{AdminRequest, AdminTransport, Patience},
+};
 use serde_json::{Value, from_value, json};
 
 use super::common::{Node, Process, eventually, flower, group::wait, run};
@@ -140,6 +143,15 @@ impl Node {
             (0, out, _) => Ok(serde_json::from_str(&out).unwrap()),
             (_, out, err) => Err(out + &err),
         }
+    }
+
+    /// Sends a request to the admin port; returns its response or its error.
+    pub fn post(&self, path: &'static str, call: Value) -> Result<Value, String> {
+        let at = self.admin();
+        let request = AdminRequest::with(&at, path, Patience::Long, &call).unwrap();
+        let response = wait(self.admin_client().exchange(&at, request));
+        let decoded = response.and_then(|response| response.decoded(&at));
+        decoded.map_err(|error| format!("{:?}: {error}", error.code()))
     }
 
     pub fn ok(&self, command: &str) -> Value {

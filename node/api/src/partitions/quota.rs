@@ -111,6 +111,8 @@ pub struct Usage {
     pub cpu_cores: f64,
     /// Open watches.
     pub watches: u64,
+    /// Bytes that restores have staged or keep for an undo. No quota counts them.
+    pub undo_bytes: u64,
 }
 
 /// One row of the partition list, with the fields that [`PartitionInfo`] lacks.

@@ -136,7 +136,7 @@ async fn search(args: &RestoreArgs, partition: &Partition, file: &Path) -> Resul
     }
     written.with_context(|| {
         format!(
-            "partition '{partition}' did not exist at the target, or was between groups; check \
+            "partition '{partition}' did not exist at the target, or was being moved or restored; check \
              its name, or choose another time"
         )
     })

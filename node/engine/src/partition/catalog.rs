@@ -95,6 +95,8 @@ pub enum State {
     Elsewhere,
     /// Deleted.
     Deleted,
+    /// Not serving, while a restore exchanges its data.
+    Swapping,
 }
 
 impl State {
@@ -155,6 +157,10 @@ pub enum List<'a> {
     Abandoned(GroupId),
     /// Refers to the bundle with this hash.
     Users(&'a [u8]),
+    /// Is exchanging its data, or may have dropped data of a restore.
+    Restoring,
+    /// Runs a canary's bundle.
+    Canaries,
 }
 
 impl List<'_> {
@@ -172,6 +178,8 @@ impl List<'_> {
             Self::Leaving => (b"#l", b""),
             Self::Abandoned(group) => (b"#a", &group.0.to_be_bytes()),
             Self::Users(hash) => (b"#u", hash),
+            Self::Restoring => (b"#x", b""),
+            Self::Canaries => (b"#y", b""),
         };
         join([tag, argument, b"\0", name.as_bytes()])
     }
@@ -272,7 +280,7 @@ pub(super) fn encode(value: &impl Serialize) -> Vec<u8> {
     postcard::to_extend(value, vec![FORMAT]).expect("postcard into a vector")
 }
 
-fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ViewError> {
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, ViewError> {
     let value = bytes
         .strip_prefix(&[FORMAT])
         .and_then(|body| postcard::from_bytes(body).ok());
@@ -355,7 +363,7 @@ impl Partition {
 
     /// The error `partition-moving`.
     pub fn moving(&self) -> Box<Problem> {
-        let detail = format!("partition '{self}' is moving to another group; retry shortly");
+        let detail = format!("partition '{self}' is being moved or restored; retry shortly");
         Box::new(Problem::new(503, code::MOVING, "Partition moving", detail).retryable())
     }
 }

@@ -10,9 +10,9 @@ use flower_api::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Records,
-    catalog::{self, Config, Reservation},
-    quota,
+    Records, canary,
+    catalog::{self, Config, Reservation, Tenancy},
+    quota, restore,
 };
 use crate::{
     CallError, PatchBuilder, Space, View, ViewError,
@@ -46,8 +46,26 @@ pub enum Command {
     ResetClock,
     /// Replace a partition's quota.
     SetQuota(Partition, quota::Record),
-    /// Reach the feature level of quotas, before one arrives in a move. It writes nothing itself.
-    EnableQuotas,
+    /// Reach [`FeatureLevel::TENANTS`], before a record that needs it arrives in a move. It writes
+    /// nothing itself.
+    EnableTenantOperations,
+    /// Advance the partition's restore with this id.
+    Restore(Partition, String, restore::Change),
+    /// Deploy a bundle to one partition.
+    StartCanary(Partition, canary::Bundle),
+    /// Return all canaries to the cluster's bundle.
+    StopCanaries,
+    /// Refuse new partitions, or accept them again.
+    SetClosed(bool),
+    /// Adopt tombstones.
+    Inherit(Vec<(Partition, Tenancy)>),
+    /// Group 0: keep only this many groups registered.
+    Shrink(u32),
+    /// Accept partitions, and continue the archive of any removed group with the same number. The
+    /// text is the id of group 0's history.
+    Succeed(String),
+    /// Start the group's archive at this timeline.
+    SetFirstTimeline(u32),
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -110,8 +128,26 @@ impl Command {
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
             Self::Identify | Self::ResetClock => FeatureLevel::BASE,
-            Self::SetQuota(..) | Self::EnableQuotas => FeatureLevel::QUOTAS,
-            _ => FeatureLevel::PARTITIONS,
+            Self::SetGroups(..)
+            | Self::RollOut { .. }
+            | Self::Reserve(..)
+            | Self::Configure(..)
+            | Self::Maintain(_)
+            | Self::Change(..)
+            | Self::Enroll(..) => FeatureLevel::PARTITIONS,
+            Self::StartCanary(_, bundle) => {
+                let level = bundle.manifest().map(|manifest| manifest.feature_level());
+                level.unwrap_or_default().max(FeatureLevel::TENANTS)
+            }
+            Self::SetQuota(..)
+            | Self::EnableTenantOperations
+            | Self::Restore(..)
+            | Self::StopCanaries
+            | Self::SetClosed(_)
+            | Self::Inherit(_)
+            | Self::Shrink(_)
+            | Self::Succeed(_)
+            | Self::SetFirstTimeline(_) => FeatureLevel::TENANTS,
         }
     }
 
@@ -119,8 +155,14 @@ impl Command {
     pub(crate) fn floor(&self) -> Floor {
         match self {
             Self::Change(.., Change::Activate(floor)) => *floor,
-            Self::Change(.., Change::Create { above, .. }) => Floor {
-                revision: *above,
+            Self::Change(
+                ..,
+                Change::Create {
+                    above: revision, ..
+                },
+            )
+            | Self::Restore(.., restore::Change::Seal { revision, .. }) => Floor {
+                revision: *revision,
                 ..Floor::default()
             },
             _ => Floor::default(),
@@ -144,7 +186,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn enroll(&mut self, group: GroupId, history: Option<&String>) {
+    pub fn enroll(&mut self, group: GroupId, history: Option<&String>) {
         let key = catalog::enrollment_key(group);
         match history {
             Some(history) => self.patch.put(Space::Meta, key, catalog::encode(history)),
@@ -176,8 +218,23 @@ pub fn execute(
         Command::SetQuota(partition, _) if partition.is_root() => {
             return Err(conflict("partition '_' cannot have a quota".into()));
         }
+        Command::Restore(partition, ..) | Command::StartCanary(partition, _)
+            if partition.is_root() =>
+        {
+            return Err(conflict(
+                "this works only with a named partition, not with '_'".into(),
+            ));
+        }
         Command::SetQuota(partition, record) => step.set_quota(partition, *record)?,
-        Command::EnableQuotas => {}
+        Command::EnableTenantOperations => {}
+        Command::Restore(partition, id, change) => step.restore(partition, id, change)?,
+        Command::StartCanary(partition, bundle) => step.start_canary(partition, bundle)?,
+        Command::StopCanaries => step.stop_canaries()?,
+        Command::SetClosed(closed) => step.set_closed(*closed)?,
+        Command::Inherit(tombstones) => step.inherit(tombstones)?,
+        Command::Shrink(count) => step.shrink(*count)?,
+        Command::Succeed(sponsor) => step.succeed(sponsor)?,
+        Command::SetFirstTimeline(number) => step.set_first_timeline(*number),
         Command::SetGroups(cluster, groups) => step.set_groups(cluster, groups)?,
         Command::RollOut { again } => step.roll_out(step.config()?, *again)?,
         Command::Reserve(partition, reservation) => step.reserve(partition, reservation)?,

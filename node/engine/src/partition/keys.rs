@@ -6,7 +6,10 @@
 
 use bytes::Bytes;
 
-use super::catalog::{List, TENANCIES};
+use super::{
+    canary,
+    catalog::{List, TENANCIES},
+};
 use crate::{
     Patch, PatchBuilder, ReadSet, Space, View, ViewError, Write,
     data::{
@@ -195,6 +198,7 @@ impl Partition {
                 List::Backfilling.set(patch, self, exists && !ready);
                 List::Staged.set(patch, self, ready);
             }
+            (Space::Meta, canary::KEY) => List::Canaries.set(patch, self, exists),
             (Space::Meta, meta::BUILD_FAILED) => List::Failed.set(patch, self, exists),
             (Space::Meta, meta::ACTIVE | meta::SWEEP) if exists => {
                 List::Unswept.set(patch, self, true)

@@ -12,6 +12,7 @@ use super::{
     Change, Floor,
     catalog::{self, List, Reservation, State, Tenancy},
     command::{Step, conflict},
+    removal, restore,
 };
 use crate::{
     CallError, Space, ViewError,
@@ -20,12 +21,16 @@ use crate::{
 };
 
 impl Step<'_> {
-    pub fn reserve(&mut self, partition: &Partition, new: &Reservation) -> Result<(), ViewError> {
+    pub fn reserve(&mut self, partition: &Partition, new: &Reservation) -> Result<(), CallError> {
+        let config = self.config()?;
+        if removal::has_shrunk(self.view)? && new.group.0 as usize >= config.groups.len().max(1) {
+            return Err(CallError::Refused(removal::closed()));
+        }
         let old: Option<Reservation> = List::Reservations.get(self.view, partition)?;
         if old.is_none_or(|old| old.epoch < new.epoch) {
             List::Reservations.put(&mut self.patch, partition, new);
         }
-        self.roll_out(self.config()?, false)
+        Ok(self.roll_out(config, false)?)
     }
 
     pub fn change(
@@ -67,6 +72,7 @@ impl Step<'_> {
                     }
                 }
             }
+            (Change::Discard, State::Deleted) if epoch == current => return Ok(()),
             // Raising the epoch also rejects an offer that is still in flight.
             (Change::Discard, State::Incoming(_) | State::Elsewhere | State::Deleted)
                 if epoch >= current =>
@@ -125,7 +131,7 @@ impl Step<'_> {
             (Change::Activate(_), State::Active(_) | State::Outgoing(_) | State::Deleted) => {
                 old.clone()
             }
-            _ => return Err(busy(partition, "is being moved")),
+            _ => return Err(busy(partition, "is being moved or restored")),
         })
     }
 
@@ -145,6 +151,9 @@ impl Step<'_> {
                 "the group already has a partition '{partition}'"
             )));
         }
+        if removal::is_closed(self.view)? {
+            return Err(CallError::Refused(removal::closed()));
+        }
         if !state.is_tombstone() || List::Unpurged.get::<()>(self.view, partition)?.is_some() {
             return Err(busy(
                 partition,
@@ -160,7 +169,7 @@ impl Step<'_> {
     }
 
     /// Stores a transition, and updates the lists and the count.
-    fn store(
+    pub fn store(
         &mut self,
         partition: &Partition,
         epoch: u64,
@@ -182,6 +191,13 @@ impl Step<'_> {
                 List::Unswept.set(patch, partition, true);
             }
         }
+        if !old.serves() && state.serves() {
+            // Dropped data of a restore is removed only while the partition serves.
+            let key = partition.prefixed(Space::Meta, restore::KEY);
+            if self.view.get(Space::Meta, &key)?.is_some() {
+                List::Restoring.set(patch, partition, true);
+            }
+        }
         if matches!(old, State::Frozen(_) | State::Committed(..)) && state.serves() {
             // A rollout skips frozen partitions.
             List::Outdated.set(patch, partition, true);
@@ -201,7 +217,7 @@ impl Step<'_> {
     }
 }
 
-fn busy(partition: &Partition, why: &str) -> CallError {
+pub(super) fn busy(partition: &Partition, why: &str) -> CallError {
     let detail = format!("partition '{partition}' {why}; retry shortly");
     CallError::Refused(Problem::new(503, code::BUSY, "Partition busy", detail).retryable())
 }

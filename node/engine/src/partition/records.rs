@@ -5,15 +5,15 @@ use std::ops::Bound;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{catalog::List, command::Step, owner_of, quota};
+use super::{canary, catalog::List, command::Step, owner_of, quota, restore};
 use crate::{
     Direction, Space, View, ViewError, Write, data::partition::Partition, deploy::layout,
     txn::receipt,
 };
 
 /// A batch is full at either limit.
-const BATCH_BYTES: usize = 256 << 10;
-const BATCH_KEYS: usize = 2_048;
+pub(super) const BATCH_BYTES: usize = 256 << 10;
+pub(super) const BATCH_KEYS: usize = 2_048;
 /// Skipping other partitions' receipts counts toward the size limit at this discount.
 const SKIP_DISCOUNT: usize = 4;
 
@@ -104,10 +104,12 @@ impl Records {
         self.writes.is_empty()
     }
 
-    /// Whether the batch stores the partition's quota.
-    pub fn has_quota(&self) -> bool {
+    /// Whether the batch stores a record of a quota, a restore or a canary. Older releases would
+    /// ignore those.
+    pub fn has_tenant_operations(&self) -> bool {
+        let keys = [quota::KEY, restore::KEY, canary::KEY];
         let mut stored = self.writes.iter().filter(|write| write.value.is_some());
-        stored.any(|write| write.space == Space::Meta && write.key == quota::KEY)
+        stored.any(|write| write.space == Space::Meta && keys.contains(&&write.key[..]))
     }
 
     fn is_full(&self) -> bool {
@@ -175,7 +177,8 @@ impl Step<'_> {
         })
     }
 
-    fn write(&mut self, partition: &Partition, write: Write) -> Result<(), ViewError> {
+    /// Writes a record that is keyed without the partition's prefix.
+    pub fn write(&mut self, partition: &Partition, write: Write) -> Result<(), ViewError> {
         let Write { space, key, value } = write;
         partition.update_lists(&mut self.patch, space, &key, value.as_deref());
         let key = partition.prefixed(space, &key);

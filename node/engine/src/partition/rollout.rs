@@ -67,7 +67,7 @@ impl Step<'_> {
         if config.cluster.as_ref() == Some(cluster) && groups.len() < config.groups.len() {
             let count = config.groups.len();
             return Err(conflict(format!(
-                "groups cannot be removed; list all {count} of them"
+                "list all {count} registered groups; to remove some, use /v1/admin/groups/shrink"
             )));
         }
         (config.cluster, config.groups) = (Some(cluster.clone()), groups.to_vec());
@@ -144,7 +144,7 @@ impl Step<'_> {
         Ok(())
     }
 
-    fn target(&self) -> Result<Option<Deployment>, ViewError> {
+    pub fn target(&self) -> Result<Option<Deployment>, ViewError> {
         let hash = self.config()?.bundle;
         hash.map(|hash| layout::load_shared(self.view, &hash))
             .transpose()
@@ -160,6 +160,9 @@ impl Step<'_> {
 
     /// Does one kind of work, the most urgent first, so that no partition is changed twice.
     pub fn maintain(&mut self, limit: usize) -> Result<(), ViewError> {
+        if let Some(partition) = List::Restoring.first(self.view, 1)?.first() {
+            return self.continue_restore(partition);
+        }
         let outdated = List::Outdated.first(self.view, limit)?;
         if outdated.is_empty()
             && let Some(partition) = List::Unpurged.first(self.view, 1)?.first()
@@ -173,21 +176,34 @@ impl Step<'_> {
             let unswept = List::Unswept.first(self.view, limit)?;
             return self.sweep(&unswept);
         }
-        let staged = self
-            .config()?
-            .staged
-            .map(|hash| layout::load_shared(self.view, &hash))
-            .transpose()?;
-        for partition in outdated.iter().take(limit) {
-            List::Outdated.set(&mut self.patch, partition, false);
-            if let (Some(target), None) = (&target, partition.refusal(self.view)?) {
-                self.deploy(partition, target, staged.as_ref())?;
+        let mut due = Vec::new();
+        for partition in outdated.into_iter().take(limit) {
+            List::Outdated.set(&mut self.patch, &partition, false);
+            if partition.refusal(self.view)?.is_none() && !self.is_canary(&partition)? {
+                self.end_canary(&partition)?;
+                due.push(partition);
             }
         }
-        Ok(())
+        self.update(&due, target.as_ref())
     }
 
-    fn deploy(
+    /// Deploys the cluster's bundle, which is `target`, and stages its staged one.
+    pub fn update(
+        &mut self,
+        partitions: &[Partition],
+        target: Option<&Deployment>,
+    ) -> Result<(), ViewError> {
+        let Some(target) = target else {
+            return Ok(());
+        };
+        let staged = self.config()?.staged;
+        let staged = staged.map(|hash| layout::load_shared(self.view, &hash));
+        let staged = staged.transpose()?;
+        let mut partitions = partitions.iter();
+        partitions.try_for_each(|partition| self.deploy(partition, target, staged.as_ref()))
+    }
+
+    pub fn deploy(
         &mut self,
         partition: &Partition,
         target: &Deployment,

@@ -17,12 +17,12 @@ use crate::{
     txn::receipt::{self, Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
 };
 
-const CREATE: Change = Change::Create {
+pub(super) const CREATE: Change = Change::Create {
     above: Revision(0),
     deploy: true,
 };
 
-fn named(name: &str) -> Partition {
+pub(super) fn named(name: &str) -> Partition {
     Partition::new(name).unwrap()
 }
 
@@ -42,7 +42,7 @@ fn scan(
     found
 }
 
-fn all(view: &dyn View, space: Space) -> Vec<(Vec<u8>, Vec<u8>)> {
+pub(super) fn all(view: &dyn View, space: Space) -> Vec<(Vec<u8>, Vec<u8>)> {
     scan(
         view,
         space,
@@ -104,9 +104,13 @@ proptest! {
     }
 }
 
-fn run(group: &mut MemoryView, command: &Command) -> bool {
+pub(super) fn run(group: &mut MemoryView, command: &Command) -> bool {
+    run_at(group, command, 7)
+}
+
+pub(super) fn run_at(group: &mut MemoryView, command: &Command, revision: u64) -> bool {
     let drawn = Drawn {
-        revision: Revision(7),
+        revision: Revision(revision),
         now_ms: 9,
         wall_ms: 9,
         seed: 0,
@@ -116,11 +120,11 @@ fn run(group: &mut MemoryView, command: &Command) -> bool {
         .is_ok()
 }
 
-fn change(group: &mut MemoryView, epoch: u64, change: Change) -> bool {
+pub(super) fn change(group: &mut MemoryView, epoch: u64, change: Change) -> bool {
     run(group, &Command::Change(named("a"), epoch, change))
 }
 
-fn state(group: &MemoryView) -> State {
+pub(super) fn state(group: &MemoryView) -> State {
     named("a").tenancy(group).unwrap().unwrap().state
 }
 
@@ -140,7 +144,7 @@ fn idempotency_key(n: u64) -> IdempotencyKey {
     key.parse().unwrap()
 }
 
-fn record_receipt(patch: &mut PatchBuilder, partition: &str, n: u64) {
+pub(super) fn record_receipt(patch: &mut PatchBuilder, partition: &str, n: u64) {
     let receipt = Receipt {
         revision: Revision(n),
         mutation: format!("of-{partition}"),

@@ -88,6 +88,9 @@ impl Leader {
     /// Continues from the head in the store, if the archive is this group's.
     async fn resume(&self, cursor: &mut Cursor) -> Result<()> {
         let now = self.archive.env.clock.mono();
+        if self.succeed().await? {
+            cursor.refusal = None;
+        }
         if let Some((refusal, _)) = cursor.refusal.filter(|(_, until)| now < *until) {
             return Err(refusal.into());
         }
@@ -162,6 +165,7 @@ impl Leader {
             }
             head.drill.clone_from(&state.drill);
             head.heartbeat_ms = Some(heartbeat_ms);
+            head.groups = self.remaining_groups()?;
             (head, clock)
         };
         // No head may cover a time before the archive knows that it is ambiguous.

@@ -72,6 +72,9 @@ pub(super) struct Head {
     /// How often an idle leader rewrites the head.
     #[serde(default, rename = "heartbeatMs")]
     pub heartbeat_ms: Option<u64>,
+    /// In group 0 of a cluster that has removed groups, the number that remain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub groups: Option<u32>,
 }
 
 impl Head {

@@ -11,7 +11,7 @@ use crate::env::Mono;
 const FAILURE_TTL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Default)]
-pub(super) struct Tracker(Arc<Mutex<Tracked>>);
+pub(crate) struct Tracker(Arc<Mutex<Tracked>>);
 
 #[derive(Default)]
 struct Tracked {

@@ -61,6 +61,7 @@ async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Arch
         last_activity_ms: None,
         active: false,
     };
+    let mut remaining = None;
     for group in groups {
         let folder = catalog::group_folder(root, &archive.cluster, group);
         for recovery in catalog::timelines(&folder).await? {
@@ -69,11 +70,13 @@ async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Arch
             archive.active |= catalog.is_active(now_ms);
             if group == GroupId(0) {
                 archive.window = catalog.windows().pop().or(archive.window);
+                remaining = catalog.head.groups.or(remaining);
             }
         }
         if group == GroupId(0) {
             archive.restored_from = source_of(&folder).await?;
         }
     }
+    archive.groups = archive.groups.min(remaining.unwrap_or(u32::MAX));
     Ok(archive)
 }

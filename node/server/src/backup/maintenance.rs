@@ -209,7 +209,7 @@ impl Leader {
                 .delete(named(move |range| range.1 <= oldest.0))
                 .await?;
             for recovery in catalog::timelines(&group).await? {
-                if recovery < self.archive.recovery() {
+                if recovery < self.archive.recovery()? {
                     let old = catalog::timeline_folder(&group, recovery);
                     old.child(MANIFESTS).delete(|_| true).await?;
                     old.delete(|_| true).await?;

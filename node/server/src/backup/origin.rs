@@ -4,8 +4,13 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
-use flower_api::{MemberId, backup::Source};
-use flower_engine::{Space, View, key::meta, partition::Command, sequencer};
+use flower_api::{GroupId, MemberId, backup::Source};
+use flower_engine::{
+    Space, View,
+    key::meta,
+    partition::{self, Command, removal},
+    sequencer,
+};
 use flower_store::{LogPosition, LogRecord, Payload};
 use serde::{Deserialize, Serialize};
 
@@ -33,7 +38,8 @@ pub(super) struct Origin {
 pub(super) enum Refusal {
     #[error(
         "the archive belongs to another cluster with the same id; restore from it, or set \
-         FLOWER_BACKUP_URL to a new prefix"
+         FLOWER_BACKUP_URL to a new prefix. A group that reuses a removed group's number can use \
+         it once it is registered"
     )]
     Foreign,
     #[error(
@@ -75,7 +81,7 @@ impl Leader {
             None => ensure!(self.wrote(&group, &timelines).await?, Refusal::Foreign),
         }
         ensure!(
-            timelines.last() <= Some(&self.archive.recovery()),
+            timelines.last() <= Some(&self.archive.recovery()?),
             Refusal::Replaced
         );
         if let Some(end) = end {
@@ -92,6 +98,50 @@ impl Leader {
             self.archive.upload(&group, ORIGIN, encoded).await?;
         }
         Ok(())
+    }
+
+    /// Takes over the archive of a removed group with the same number, if this group's own group 0
+    /// shares the store. Its timelines stay, and this group's follow them. Returns whether it did.
+    pub(super) async fn succeed(&self) -> Result<bool> {
+        let archive = &self.archive;
+        let sponsor = removal::sponsor(&*archive.consensus.view())?;
+        let Some((sponsor, own)) = sponsor.zip(self.origin()?) else {
+            return Ok(false);
+        };
+        let history = async |folder: Folder| {
+            let origin = Document::<Origin>::read(&folder, ORIGIN).await?.found();
+            anyhow::Ok(origin.map(|origin| origin.history))
+        };
+        let group = archive.group().await?;
+        let first = catalog::group_folder(&archive.root().await?, &archive.cluster()?, GroupId(0));
+        let stored = history(group.clone()).await?;
+        if stored.is_none_or(|id| id == own.history) || history(first).await? != Some(sponsor) {
+            return Ok(false);
+        }
+        let next = catalog::timelines(&group)
+            .await?
+            .last()
+            .map_or(0, |last| last + 1);
+        let work = sequencer::Command::Partitions(Command::SetFirstTimeline(next).into());
+        let deadline = archive.env.clock.mono() + COMMIT_TIMEOUT;
+        if let Err(problem) = archive.router.lead(work, deadline).await {
+            bail!("cannot start a new timeline in the archive: {problem}");
+        }
+        archive
+            .upload(&group, ORIGIN, format::encode(&own)?)
+            .await?;
+        info!(timeline = next, "continuing the archive of a removed group");
+        Ok(true)
+    }
+
+    /// The number of registered groups, if this is a group 0 that has removed some.
+    pub(super) fn remaining_groups(&self) -> Result<Option<u32>> {
+        let view = self.archive.consensus.view();
+        if !removal::has_shrunk(&*view)? {
+            return Ok(None);
+        }
+        let config = partition::catalog::config(&*view)?.unwrap_or_default();
+        Ok(Some(config.groups.len().max(1) as u32))
     }
 
     /// Whether an archive without `origin.json` is empty or was written by this group. Every log

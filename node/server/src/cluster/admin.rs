@@ -1,22 +1,24 @@
-//! Creating, deleting, moving and listing partitions, and setting their quotas. Any node can do these.
+//! Creating, deleting, moving, restoring and listing partitions, and setting their quotas. Any node can do these.
 
 use std::time::Duration;
 
 use flower_api::{
     GroupId, PartitionId, Revision,
     partitions::{
-        Create, Delete, Move, Placement, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, code,
+        Create, Delete, Move, PartitionRestore, Placement, Quota, QuotaSet, SetQuota, TenantInfo,
+        TenantList, code,
     },
     wire::{self, Problem},
 };
 use flower_engine::partition::{
     Change, Command, Partition,
     catalog::{Reservation, State, Tenancy},
+    removal,
 };
 use futures::future::join_all;
 
 use super::{
-    Coordinator, Result,
+    Coordinator, RestoreAction, Result,
     locate::{Inspection, SURVEY, Survey},
     rpc::{Request, conflict},
     status::Page,
@@ -36,6 +38,16 @@ pub(crate) struct Placements<'a> {
 
 impl Placements<'_> {
     pub(crate) async fn create(&self, call: Create, deadline: Mono) -> Result<Placement> {
+        match self.try_create(&call, deadline).await {
+            // The name was reserved in a group that has been closed since.
+            Err(problem) if problem.code == code::GROUP_CLOSED => {
+                self.try_create(&call, deadline).await
+            }
+            result => result,
+        }
+    }
+
+    async fn try_create(&self, call: &Create, deadline: Mono) -> Result<Placement> {
         let partition = named(&call.name)?;
         call.group
             .map(|group| self.check_group(group))
@@ -58,9 +70,17 @@ impl Placements<'_> {
                         deploy: !call.for_import,
                     },
                 );
-                self.cluster
-                    .run_in(reserved.group, create, deadline)
-                    .await?;
+                let created = self.cluster.run_in(reserved.group, create, deadline).await;
+                if created
+                    .as_ref()
+                    .is_err_and(|problem| problem.code == code::GROUP_CLOSED)
+                {
+                    let release = Command::Inherit(vec![(partition.clone(), reserved.tombstone())]);
+                    self.cluster
+                        .run_in(reserved.group, release, deadline)
+                        .await?;
+                }
+                created?;
                 (reserved.group, true)
             }
             Err(problem) => return Err(problem),
@@ -85,8 +105,16 @@ impl Placements<'_> {
         let emptiest = survey
             .responses
             .iter()
+            .filter(|(_, found)| !found.closed)
             .min_by_key(|(group, found)| (found.partitions, *group));
         let group = group.or(emptiest.map(|(group, _)| *group)).unwrap_or(root);
+        if survey
+            .responses
+            .iter()
+            .any(|(from, found)| *from == group && found.closed)
+        {
+            return Err(Box::new(removal::closed()));
+        }
         if survey
             .responses
             .iter()
@@ -200,6 +228,27 @@ impl Placements<'_> {
                 format!("moving partition '{partition}' to group {to}: {batches} batches copied");
         }
         problem
+    }
+
+    pub(crate) async fn restore(
+        &self,
+        name: &str,
+        action: RestoreAction,
+        deadline: Mono,
+    ) -> Result<PartitionRestore> {
+        let partition = Partition::new(name).map_err(malformed)?;
+        if partition.is_root() {
+            return Err(malformed(
+                "the default partition '_' cannot be restored in place; restore the cluster, or export it with `flower restore --export`",
+            ));
+        }
+        if let RestoreAction::Run(call) = &action {
+            call.check().map_err(malformed)?;
+        }
+        let group = self.cluster.holder(&partition, deadline).await?;
+        self.cluster
+            .ask(group, &Request::Restore(partition, action), deadline)
+            .await
     }
 
     /// Waits out the pause of a move.

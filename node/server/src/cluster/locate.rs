@@ -8,7 +8,7 @@ use flower_engine::{
     partition::{
         Partition,
         catalog::{self, List, Reservation, State, Tenancy},
-        quota,
+        quota, removal,
     },
 };
 use futures::{StreamExt, stream::FuturesUnordered};
@@ -30,6 +30,9 @@ pub(super) struct Inspection {
     /// Older releases omit it.
     #[serde(default)]
     pub quota: Quota,
+    /// Whether the group is being removed.
+    #[serde(default)]
+    pub closed: bool,
 }
 
 /// The responses of all groups.
@@ -138,6 +141,7 @@ impl Coordinator {
             reservation: self.group.stored(List::Reservations.get(view, partition))?,
             partitions: self.group.stored(catalog::count(view))?,
             quota: self.group.stored(quota::of(view, partition.name()))?,
+            closed: self.group.stored(removal::is_closed(view))?,
         })
     }
 
@@ -163,6 +167,14 @@ impl Coordinator {
             }
         }
         Ok(survey)
+    }
+
+    /// The group that holds a named partition now.
+    pub(super) async fn holder(&self, partition: &Partition, deadline: Mono) -> Result<GroupId> {
+        let survey = self
+            .survey(&Request::Inspect(partition.clone()), deadline)
+            .await?;
+        Ok(survey.holder(partition)?.0)
     }
 
     /// The group to send a request to. This is only a hint: that group checks its own records.

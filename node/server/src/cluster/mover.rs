@@ -179,9 +179,8 @@ impl Move<'_> {
     }
 
     async fn send(&mut self, batch: Records) -> Result<()> {
-        if batch.has_quota() {
-            // An older release would store the quota and ignore it.
-            let enable = Command::EnableQuotas;
+        if batch.has_tenant_operations() {
+            let enable = Command::EnableTenantOperations;
             self.cluster
                 .run_in(self.to, enable, self.deadline())
                 .await?;

@@ -7,7 +7,7 @@ use flower_api::{
     admin::Done,
     partitions::{GroupAddresses, MAX_GROUPS, SetGroups, code},
 };
-use flower_engine::partition::{self, Command, catalog};
+use flower_engine::partition::{self, Command, catalog, removal};
 use futures::future::join_all;
 use http::uri::Authority;
 
@@ -29,7 +29,7 @@ pub(crate) struct Registrar<'a> {
 }
 
 impl Registrar<'_> {
-    /// Leader of group 0 only. Registration is permanent, so the groups are checked first.
+    /// Leader of group 0 only. A registered group may receive data at once, so all are checked first.
     pub(crate) async fn set_groups(
         &self,
         call: SetGroups,
@@ -42,6 +42,7 @@ impl Registrar<'_> {
         let cluster = cluster
             .filter(|_| self.group.id().0 == 0)
             .ok_or_else(|| conflict("register groups through a node of group 0".into()))?;
+        let _alone = self.cluster.registering.lock().await;
         self.group.act_for(&call.fence, deadline).await?;
         let known = self.cluster.groups.addresses()?;
         let statuses = self.statuses(&call.groups, &known).await?;
@@ -77,6 +78,8 @@ impl Registrar<'_> {
             self.check_restored(&call.groups, all, &behind, loss, deadline)
                 .await?;
         }
+        self.succeed_removed(&call.groups, known.len(), deadline)
+            .await?;
         let set = Command::SetGroups(cluster, call.groups.clone());
         self.cluster.run_here(Arc::new(set), deadline).await?;
         for group in replaced {
@@ -92,6 +95,27 @@ impl Registrar<'_> {
             }
         }
         Ok(self.group.done())
+    }
+
+    /// Lets the groups after the `known` ones take the place of removed groups, which they may be.
+    async fn succeed_removed(
+        &self,
+        groups: &[GroupAddresses],
+        known: usize,
+        deadline: Mono,
+    ) -> Result<()> {
+        let view = self.group.consensus.view();
+        if !self.group.stored(removal::has_shrunk(&*view))? {
+            return Ok(());
+        }
+        let request = Request::Run(Arc::new(Command::Succeed(self.cluster.history(&*view)?)));
+        drop(view);
+        for new in groups.iter().skip(known.max(1)) {
+            self.cluster
+                .ask_at::<()>(new.group, groups, &request, deadline)
+                .await?;
+        }
+        Ok(())
     }
 
     /// The status of the other groups. One that keeps some of its addresses may be down while

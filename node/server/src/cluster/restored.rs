@@ -42,7 +42,9 @@ impl Survey {
         let records = self.responses.iter();
         records
             .filter_map(|(group, found)| Some((*group, found.tenancy.as_ref()?)))
-            .filter(|(_, one)| one.state.serves() || matches!(one.state, State::Frozen(_)))
+            .filter(|(_, one)| {
+                one.state.serves() || matches!(one.state, State::Frozen(_) | State::Swapping)
+            })
     }
 
     fn disagreement(&self, partition: &Partition, all: bool) -> Option<Disagreement> {
@@ -134,6 +136,7 @@ impl Registrar<'_> {
                         reservation: None,
                         partitions: 0,
                         quota: Default::default(),
+                        closed: false,
                     };
                     let survey = surveys.entry(partition).or_default();
                     survey.responses.push((*group, found));

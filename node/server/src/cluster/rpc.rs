@@ -12,6 +12,7 @@ use flower_engine::{
     partition::{
         Change, Command, Partition,
         catalog::{List, Tenancy},
+        restore,
     },
     sequencer,
 };
@@ -20,9 +21,12 @@ use http_body_util::Full;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use super::{Coordinator, Result, groups::unavailable, validation::Validate};
+use super::{
+    Coordinator, RestoreAction, Result, groups::unavailable, removal::Ties, validation::Validate,
+};
 use crate::{
     env::Mono,
+    group::Group,
     net::{forward::NoAnswer, problem::malformed},
     partition::write::route::Origin,
 };
@@ -62,6 +66,14 @@ pub(super) enum Request {
     GroupLoads,
     /// The load of the partitions on the receiving node.
     OwnLoads,
+    /// A request for the leader about the restores of a partition.
+    Restore(Partition, RestoreAction),
+    /// What keeps the group in the cluster.
+    Ties,
+    /// A partition's bundle and error rate.
+    Canary(Partition),
+    /// Its calls and errors on the receiving node.
+    OwnOutcomes(Partition),
 }
 
 impl Request {
@@ -69,8 +81,16 @@ impl Request {
     /// group's own followers send the others.
     fn needs_registration(&self) -> bool {
         match self {
-            Self::Inspect(_) | Self::Locate(_) | Self::List(_) | Self::Validate(_) => true,
-            Self::Status | Self::Tenancies(_) | Self::GroupLoads | Self::OwnLoads => false,
+            Self::Inspect(_) | Self::Locate(_) | Self::List(_) | Self::Validate(_) | Self::Ties => {
+                true
+            }
+            Self::Status
+            | Self::Tenancies(_)
+            | Self::GroupLoads
+            | Self::OwnLoads
+            | Self::Restore(..)
+            | Self::Canary(_)
+            | Self::OwnOutcomes(_) => false,
             Self::Run(command) => matches!(
                 **command,
                 Command::Change(
@@ -258,6 +278,8 @@ impl Coordinator {
 
     async fn respond(&self, request: &Request, body: &Bytes, origin: &Origin) -> Result<Value> {
         let fresh = || self.group.reader.view(ReadClass::Fresh, origin.deadline);
+        let above = self.group.settings.admin_above_peer;
+        let at_leader = || self.group.router.admin_there(PATH, body, origin, above);
         Ok(match request {
             Request::Locate(partition) if self.serves(partition)? => {
                 json!(self.inspect(&*self.group.consensus.view(), partition)?)
@@ -277,34 +299,43 @@ impl Coordinator {
             Request::Validate(call) => json!(self.validator.validate(call, origin.deadline).await?),
             Request::GroupLoads => json!(self.group_loads(origin).await),
             Request::OwnLoads => json!(self.own_loads()),
-            Request::Run(command) => {
-                let above = self.group.settings.admin_above_peer;
-                match self
-                    .group
-                    .router
-                    .admin_there(PATH, body, origin, above)
-                    .await
-                {
-                    Some(response) => response?,
-                    None => json!(self.run_here(command.clone(), origin.deadline).await?),
-                }
+            Request::Ties => json!(self.group.stored(Ties::read(&*fresh().await?))?),
+            Request::Canary(partition) => json!(self.canary(partition, origin).await?),
+            Request::OwnOutcomes(partition) => {
+                json!(self.group.workers.meters().outcomes(partition.name()))
             }
+            Request::Run(command) => match at_leader().await {
+                Some(response) => response?,
+                None => json!(self.run_here(command.clone(), origin.deadline).await?),
+            },
+            Request::Restore(partition, action) => match at_leader().await {
+                Some(response) => response?,
+                None => json!(
+                    self.restorer
+                        .act(partition, action, origin.deadline)
+                        .await?
+                ),
+            },
         })
     }
 
     /// Runs a command if this node leads.
     pub(super) async fn run_here(&self, command: Arc<Command>, deadline: Mono) -> Result<()> {
-        if let Command::Change(.., Change::Create { .. } | Change::Offer | Change::Receive(..)) =
-            *command
-            && let Some(full) = self.group.storage_full()
-        {
-            return Err(Box::new(full));
-        }
-        self.group
-            .lead_gated(sequencer::Command::Partitions(command), deadline)
-            .await
-            .map(drop)
+        run(&self.group, command, deadline).await
     }
+}
+
+/// Runs a command if this node leads `group`.
+pub(super) async fn run(group: &Group, command: Arc<Command>, deadline: Mono) -> Result<()> {
+    if let Command::Change(.., Change::Create { .. } | Change::Offer | Change::Receive(..))
+    | Command::Restore(.., restore::Change::Begin(_) | restore::Change::Stage(..))
+    | Command::StartCanary(..) = *command
+        && let Some(full) = group.storage_full()
+    {
+        return Err(Box::new(full));
+    }
+    let work = sequencer::Command::Partitions(command);
+    group.lead_gated(work, deadline).await.map(drop)
 }
 
 pub(super) fn conflict(detail: String) -> Box<Problem> {

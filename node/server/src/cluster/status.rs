@@ -10,7 +10,7 @@ use flower_engine::{
     partition::{
         Partition,
         catalog::{self, Config, List, State, Tenancy},
-        quota,
+        quota, removal, restore,
     },
 };
 use flower_store::StateView;
@@ -52,6 +52,8 @@ impl Coordinator {
             partitions,
             deploying: partitions.min(count(List::Outdated)? + count(List::Backfilling)?),
             failed: count(List::Failed)?,
+            canaries: count(List::Canaries)?,
+            closed: self.group.stored(removal::is_closed(view))?,
         })
     }
 
@@ -85,7 +87,7 @@ impl Coordinator {
     }
 
     /// The id of this group's history, in hex; empty if it has none yet.
-    fn history(&self, view: &dyn View) -> Result<String> {
+    pub(super) fn history(&self, view: &dyn View) -> Result<String> {
         let id = self.group.stored(view.get(Space::Meta, meta::HISTORY))?;
         Ok(hex::encode(id.unwrap_or_default()))
     }
@@ -123,7 +125,7 @@ fn describe(
     let state = match state {
         State::Active(_) => PartitionState::Active,
         State::Outgoing(_) => PartitionState::Outgoing,
-        State::Frozen(_) | State::Committed(..) => PartitionState::Frozen,
+        State::Frozen(_) | State::Committed(..) | State::Swapping => PartitionState::Frozen,
         State::Incoming(_) => PartitionState::Incoming,
         _ if List::Unpurged.get::<()>(view, &partition)?.is_some() => PartitionState::Removing,
         State::Elsewhere | State::Deleted => return Ok(None),
@@ -131,6 +133,10 @@ fn describe(
     let quota = quota::of(view, partition.name())?;
     let usage = Usage {
         stored_bytes: view.bytes_of(&partition, &[])?,
+        undo_bytes: match partition.is_root() {
+            true => 0,
+            false => restore::Record::of(view, &partition)?.spare_bytes(),
+        },
         ..Usage::default()
     };
     let view = partition.within(view);

@@ -9,6 +9,7 @@ use flower_engine::partition::{
     quota,
 };
 use futures::future::join_all;
+use serde::de::DeserializeOwned;
 
 use super::{Coordinator, Result, rpc::Request};
 use crate::{
@@ -51,8 +52,12 @@ impl Coordinator {
         .collect()
     }
 
-    /// The sums over the members of this group that respond.
-    pub(super) async fn group_loads(&self, origin: &Origin) -> Loads {
+    /// The responses of those other members of this group that give one.
+    pub(super) async fn ask_members<T: DeserializeOwned>(
+        &self,
+        request: &Request,
+        origin: &Origin,
+    ) -> Vec<T> {
         let consensus = &self.group.consensus;
         let members = consensus.summary().configuration.map(|c| c.members);
         let above = self.group.settings.admin_above_peer;
@@ -63,14 +68,20 @@ impl Coordinator {
             deadline: origin.deadline.min(self.group.now() + MEMBER_WAIT),
             ..origin.clone()
         };
-        let body = &self.encode(self.group.id(), &Request::OwnLoads);
+        let body = &self.encode(self.group.id(), request);
         let ask = |address: String| async move {
             let response = self.post(&address, body, origin).await?.ok()?;
-            serde_json::from_value::<Loads>(response).ok()
+            serde_json::from_value::<T>(response).ok()
         };
         let responses = join_all(others.map(ask).collect::<Vec<_>>()).await;
+        responses.into_iter().flatten().collect()
+    }
+
+    /// The sums over the members of this group that respond.
+    pub(super) async fn group_loads(&self, origin: &Origin) -> Loads {
+        let responses = self.ask_members::<Loads>(&Request::OwnLoads, origin).await;
         let mut loads = self.own_loads();
-        for (name, load) in responses.into_iter().flatten().flatten() {
+        for (name, load) in responses.into_iter().flatten() {
             let sum = loads.entry(name).or_default();
             *sum = Load(sum.0 + load.0, sum.1 + load.1, sum.2 + load.2);
         }

@@ -20,7 +20,7 @@ use axum::{
 use flower_api::{
     admin::{Deploy, Done, path},
     backup,
-    partitions::path::{GROUPS, scoped},
+    partitions::path::{GROUPS, SHRINK, START_CANARIES, scoped},
     report::Report,
     wire::{Problem, code, header},
 };
@@ -90,6 +90,8 @@ fn routed(front: &Front) -> Router<Front> {
     let mut router = super::staging::routes()
         .route(path::DEPLOY, post(deploy))
         .route(GROUPS, post(partitions::set_groups))
+        .route(SHRINK, post(partitions::shrink))
+        .route(START_CANARIES, post(partitions::start_canaries))
         .route(backup::path::ACCEPT_LOSS, post(partitions::accept_loss));
     for (path, handler) in [
         (path::DEPLOYMENT, get(deployment)),

@@ -6,21 +6,25 @@ use axum::{
     extract::{Request, State},
     middleware::Next,
     response::Response,
-    routing::{get, post},
+    routing::{MethodRouter, get, post},
 };
-use flower_api::{limits::MIB, partitions::path, wire::Problem};
+use flower_api::{
+    limits::MIB,
+    partitions::{InspectCanaries, OfRestore, RestorePartition, path},
+    wire::Problem,
+};
 use flower_engine::partition::Partition;
 use http::Uri;
 
 use super::{
     Front,
-    admin::{BODY, ESCAPED, LIMIT, answer, led, origin},
+    admin::{BODY, ESCAPED, LIMIT, answer, bundle_bound, led, origin},
     body::{self, Bound},
     problem::respond,
     proxy::{Proxy, is_local},
 };
 use crate::{
-    cluster::{Loss, rpc},
+    cluster::{Loss, RestoreAction, rpc},
     group::Tenant,
     partition,
     service::Components,
@@ -34,6 +38,11 @@ pub(super) fn routes() -> Router<Front> {
         .route(path::DELETE, post(delete))
         .route(path::MOVE, post(relocate))
         .route(path::QUOTA, post(set_quota))
+        .route(path::RESTORE, post(restore))
+        .route(path::UNDO_RESTORE, of_restore(RestoreAction::Undo))
+        .route(path::DISCARD_UNDO, of_restore(RestoreAction::Discard))
+        .route(path::INSPECT_CANARIES, post(inspect_canaries))
+        .route(path::STOP_CANARIES, post(stop_canaries))
         .route(path::GROUPS, get(groups))
         .route(rpc::PATH, post(internal))
 }
@@ -141,6 +150,75 @@ async fn set_quota(State(front): State<Front>, request: Request) -> Response {
         let call = body::json(&bytes)?;
         let node = front.node()?;
         node.cluster.placements().set_quota(call, deadline).await
+    })
+    .await
+}
+
+async fn restore(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let call: RestorePartition = body::json(&bytes)?;
+        let (node, name) = (front.node()?, call.name.clone());
+        node.cluster
+            .placements()
+            .restore(&name, RestoreAction::Run(call), deadline)
+            .await
+    })
+    .await
+}
+
+fn of_restore(action: fn(Option<String>) -> RestoreAction) -> MethodRouter<Front> {
+    post(move |State(front): State<Front>, request: Request| {
+        answer(
+            front,
+            request,
+            BODY,
+            move |front, bytes, deadline| async move {
+                let OfRestore { name, id } = body::json(&bytes)?;
+                let node = front.node()?;
+                node.cluster
+                    .placements()
+                    .restore(&name, action(id), deadline)
+                    .await
+            },
+        )
+    })
+}
+
+pub(super) async fn start_canaries(State(front): State<Front>, request: Request) -> Response {
+    let bound = bundle_bound(&front);
+    led(front, request, bound, |node, bytes, deadline| async move {
+        node.deployer
+            .start_canaries(body::json(&bytes)?, deadline)
+            .await
+    })
+    .await
+}
+
+async fn inspect_canaries(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let InspectCanaries { partitions } = body::json(&bytes)?;
+        front
+            .node()?
+            .cluster
+            .inspect_canaries(&partitions, deadline)
+            .await
+    })
+    .await
+}
+
+async fn stop_canaries(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, deadline| async move {
+        front.node()?.cluster.stop_canaries(deadline).await
+    })
+    .await
+}
+
+pub(super) async fn shrink(State(front): State<Front>, request: Request) -> Response {
+    led(front, request, BODY, |node, bytes, deadline| async move {
+        node.cluster
+            .registrar()
+            .shrink(body::json(&bytes)?, deadline)
+            .await
     })
     .await
 }

@@ -59,7 +59,9 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
                 .group
                 .reader
                 .query_key(&key, &permit, class, call.deadline);
-            scoped(call.log_scope(), Box::pin(query).as_mut()).await?
+            let answer = scoped(call.log_scope(), Box::pin(query).as_mut()).await;
+            let meters = node.group.workers.meters();
+            answer.inspect_err(|problem| meters.failed(call.partition.name(), problem))?
         }
     };
     // A header that is not printable text matches no result.

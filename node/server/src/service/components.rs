@@ -35,13 +35,13 @@ impl Components {
             settings,
             ..
         } = &*group;
-        let cluster = Arc::new(Coordinator::new(&group));
         let backups = Backups::start(
             &group.agreed_time,
             consensus,
             &group.router,
             settings.backup.clone(),
         );
+        let cluster = Arc::new(Coordinator::new(&group, &backups));
         let watches = Watches::start(env, consensus, &group.queries, settings.watches);
         let capacity = Arc::new(Monitor::new(&group, plan));
         env.tasks.spawn("usage", capacity.clone().sample_usage());

@@ -1,10 +1,10 @@
-//! Each partition's recent calls, worker time and open watches on this node, and the quotas on them.
+//! Each partition's recent calls, errors, worker time and open watches on this node, and the quotas on them.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     partitions::{MAX_PER_GROUP, code},
-    wire::Problem,
+    wire::{self, Problem},
 };
 use flower_engine::partition::Partition;
 use parking_lot::Mutex;
@@ -52,9 +52,35 @@ struct Meter {
 #[derive(Default, Clone, Copy, PartialEq)]
 struct Counts {
     calls: u64,
+    /// Timer runs and evaluations for watches.
+    runs: u64,
+    /// Calls and runs that the application failed.
+    errors: u64,
     worker_ns: u64,
     refusals: [u64; 3],
 }
+
+/// A partition's calls and runs in the last minute, and the errors among them.
+#[derive(Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Outcomes {
+    pub calls: f64,
+    pub errors: f64,
+}
+
+/// The errors that another version of the application may not have. Declared faults are results.
+const APPLICATION_ERRORS: [&str; 11] = [
+    wire::code::INTERNAL,
+    wire::code::BUDGET,
+    wire::code::TOO_LARGE,
+    wire::code::INVALID_ARGS,
+    wire::code::UNKNOWN_FUNCTION,
+    wire::code::UNAUTHENTICATED,
+    wire::code::FORBIDDEN,
+    wire::code::UNIQUE_VIOLATION,
+    wire::code::DERIVED_REJECTED,
+    wire::code::DERIVED_CYCLE,
+    wire::code::DERIVED_DEPTH,
+];
 
 /// Counts as an open watch until it is dropped.
 pub(crate) struct WatchSlot(Meters, Partition);
@@ -113,12 +139,15 @@ impl Meter {
         true
     }
 
-    /// The previous window counts by the share of it that lies within the last [`WINDOW_MS`].
-    fn activity(&self, now_ms: u64) -> Activity {
+    /// A count over the last [`WINDOW_MS`]. The previous window counts by its share of that time.
+    fn recent(&self, now_ms: u64, count: &dyn Fn(&Counts) -> u64) -> f64 {
         let share = 1.0 - (now_ms % WINDOW_MS) as f64 / WINDOW_MS as f64;
+        count(&self.current) as f64 + count(&self.previous) as f64 * share
+    }
+
+    fn activity(&self, now_ms: u64) -> Activity {
         let rate = |count: &dyn Fn(&Counts) -> u64| {
-            let recent = count(&self.current) as f64 + count(&self.previous) as f64 * share;
-            recent * 1_000.0 / WINDOW_MS as f64
+            self.recent(now_ms, count) * 1_000.0 / WINDOW_MS as f64
         };
         Activity {
             calls_per_second: rate(&|counts| counts.calls),
@@ -187,6 +216,35 @@ impl Meters {
     pub fn charge(&self, partition: &str, time: Duration) {
         let ns = time.as_nanos() as u64;
         self.with(|table, _| table.update(partition, false, |m| m.current.worker_ns += ns));
+    }
+
+    /// Counts the failure of an admitted call, if the application is to blame.
+    pub fn failed(&self, partition: &str, problem: &Problem) {
+        if APPLICATION_ERRORS.contains(&&*problem.code) {
+            self.with(|table, _| table.update(partition, false, |m| m.current.errors += 1));
+        }
+    }
+
+    /// Counts a timer run or an evaluation for watches, with its error if it failed.
+    pub fn ran(&self, partition: &str, problem: Option<&Problem>) {
+        self.with(|table, _| table.update(partition, false, |m| m.current.runs += 1));
+        if let Some(problem) = problem {
+            self.failed(partition, problem);
+        }
+    }
+
+    pub fn outcomes(&self, partition: &str) -> Outcomes {
+        let of = |meter: &Meter, now_ms| Outcomes {
+            calls: meter.recent(now_ms, &|counts| counts.calls + counts.runs),
+            errors: meter.recent(now_ms, &|counts| counts.errors),
+        };
+        self.with(|table, now_ms| {
+            table
+                .meters
+                .get(partition)
+                .map(|m| of(m, now_ms))
+                .unwrap_or_default()
+        })
     }
 
     /// Counts a write that exceeded the storage quota.
@@ -271,6 +329,26 @@ mod tests {
         assert!(meters.watch(&b, Some(1)).is_err());
         drop(slot);
         assert!(meters.watch(&b, Some(1)).is_ok());
+    }
+
+    #[test]
+    fn only_the_application_s_own_errors_count() {
+        let (clock, meters) = start();
+        for code in [
+            "internal",
+            "invalid-args",
+            "fault:sold-out",
+            "overloaded",
+            "no-quorum",
+        ] {
+            meters.call("a", None).unwrap();
+            meters.failed("a", &Problem::new(400, code, "", ""));
+        }
+        meters.ran("a", Some(&Problem::new(422, "budget", "", "")));
+        for (ms, calls, errors) in [(0, 6.0, 3.0), (90_000, 3.0, 1.5), (120_000, 0.0, 0.0)] {
+            clock.0.store(ms, Relaxed);
+            assert_eq!(meters.outcomes("a"), Outcomes { calls, errors });
+        }
     }
 
     #[test]

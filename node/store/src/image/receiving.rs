@@ -25,6 +25,8 @@ use crate::{
     view::{Standing, StateView, Totals},
 };
 
+pub use replay::Readable;
+
 const FILE: FileName = FileName::Incoming;
 /// Bytes received between commits, which bounds memory. The commits are durable, because until then
 /// redb tracks every written page, which would exhaust memory for a large snapshot.

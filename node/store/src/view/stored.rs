@@ -14,17 +14,17 @@ use crate::{backend::OpenFile, tables};
 /// The cached last key of a receipt shard. An empty shard has an empty key.
 type LastKey = OnceLock<Box<[u8]>>;
 
-pub(super) struct Stored {
+pub(crate) struct Stored {
     // Declared first, so that the transaction ends before the file closes.
     tables: Vec<ReadOnlyTable<&'static [u8], &'static [u8]>>,
     /// Indexed by first byte, which is a receipt's shard.
     last_receipts: Box<[LastKey]>,
-    /// Keeps the file open, even after a snapshot has replaced it.
-    _file: Arc<OpenFile>,
+    /// Keeps the file open, even after a snapshot has replaced it. `None` if the owner does that.
+    _file: Option<Arc<OpenFile>>,
 }
 
 impl Stored {
-    pub fn open(txn: &ReadTransaction, file: &Arc<OpenFile>) -> Result<Self, redb::Error> {
+    pub fn open(txn: &ReadTransaction, file: Option<&Arc<OpenFile>>) -> Result<Self, redb::Error> {
         let tables = Space::ALL
             .iter()
             .map(|space| txn.open_table(tables::of_space(*space)))
@@ -32,7 +32,7 @@ impl Stored {
         Ok(Self {
             tables,
             last_receipts: (0..=u8::MAX).map(|_| LastKey::new()).collect(),
-            _file: file.clone(),
+            _file: file.cloned(),
         })
     }
 

@@ -248,6 +248,20 @@ impl Driver {
         }
     }
 
+    /// Counts an evaluation toward its partition's error rate. A mutation was counted on admission.
+    fn count(&self, work: &Command, outcome: &Prepared) {
+        let meters = self.parts.workers.meters();
+        let problem = match outcome {
+            Prepared::Refuse(problem) => Some(&**problem),
+            _ => None,
+        };
+        match (work.inner(), problem) {
+            (Command::Fire(_), _) => meters.ran(work.partition(), problem),
+            (Command::Mutate(_), Some(problem)) => meters.failed(work.partition(), problem),
+            _ => {}
+        }
+    }
+
     /// Queues a command for a worker. The view must be taken now: a later one could contain
     /// writes newer than the overlay. Overlaying a patch that it already contains is harmless.
     fn prepare(&self, job: JobId, work: Arc<Command>, drawn: Drawn, mut overlay: Vec<Arc<Patch>>) {
@@ -304,6 +318,7 @@ impl Driver {
                     ),
                 };
                 driver.charge(&charged, time);
+                driver.count(&charged, &outcome);
                 driver.step(Event::Prepared {
                     job,
                     outcome,

@@ -2,17 +2,33 @@
 //! needs one copy of the data and takes effect with one rename.
 
 use flower_api::Revision;
-use flower_engine::Space;
-use redb::ReadableTable;
+use flower_engine::{Space, View};
+use redb::{ReadableDatabase, ReadableTable};
 
 use super::{COMMIT_BYTES, FILE, Verified};
-use crate::{Fatal, LogRecord, Payload, record::last_writes, state::write_run, tables};
+use crate::{
+    Fatal, LogRecord, Payload, record::last_writes, state::write_run, tables, view::stored::Stored,
+};
 
 /// Counted for each write in addition to its size, because scattered writes copy whole pages.
 const WRITE_OVERHEAD_BYTES: u64 = 512;
 
 fn failed(error: impl std::fmt::Display) -> Fatal {
     Fatal::with(FILE, "replaying the log", error)
+}
+
+/// A snapshot that is open for reading. Dropping it removes its file.
+pub struct Readable {
+    // Declared first, so that the transaction ends before the file closes.
+    stored: Stored,
+    _snapshot: Box<Verified>,
+}
+
+impl Readable {
+    /// Its records.
+    pub fn view(&self) -> &dyn View {
+        &self.stored
+    }
 }
 
 impl Verified {
@@ -59,6 +75,20 @@ impl Verified {
     /// The state checksum, computed from the records written.
     pub fn checksum(&self) -> u128 {
         self.receiving.totals.checksum
+    }
+
+    /// Opens the state for reading instead of installing it.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn open(mut self: Box<Self>) -> Result<Readable, Fatal> {
+        self.receiving.commit()?;
+        let file = self.receiving.open_file().map_err(failed)?;
+        let txn = file.db.begin_read().map_err(failed)?;
+        Ok(Readable {
+            stored: Stored::open(&txn, None).map_err(failed)?,
+            _snapshot: self,
+        })
     }
 
     /// Reads a record of [`Space::Meta`].

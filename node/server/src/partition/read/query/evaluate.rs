@@ -122,6 +122,14 @@ impl Queries {
             if let Some((begun, flight)) = started.get() {
                 let time = queries.0.env.clock.mono() - *begun;
                 queries.0.pace.lock().took(time);
+                if let Ok(landed) = &landed {
+                    let problem = landed.answered.outcome.result.as_ref().err();
+                    queries
+                        .0
+                        .workers
+                        .meters()
+                        .ran(key.split().0.name(), problem);
+                }
                 queries.keep(key, &landed, true);
                 if let Some(flight) = flight {
                     queries

@@ -209,7 +209,7 @@ impl Session {
             .queries
             .check_owner(&self.partition, &inner.consensus.view());
         owned.map_err(|problem| match problem.retryable {
-            true => End::Moved("the partition is moving to another group"),
+            true => End::Moved("the partition is being moved or restored"),
             false => End::Failed(problem),
         })
     }

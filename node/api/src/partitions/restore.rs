@@ -1,0 +1,103 @@
+//! Restores of one partition inside its running cluster.
+
+use serde::{Deserialize, Serialize};
+
+use crate::ids::PartitionId;
+
+/// Longest id of a restore, in bytes.
+pub const MAX_RESTORE_ID_BYTES: usize = 300;
+/// Most timers that a restore can leave out.
+pub const MAX_OMITTED_TIMERS: usize = 64;
+
+/// Rolls a named partition back to a time. Repeat the request until its [`PartitionRestore`] has
+/// ended: the partition's data is replaced by a request, never in the background.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RestorePartition {
+    /// The partition.
+    pub name: String,
+    /// Identifies the restore. A partition runs each id once.
+    pub id: String,
+    /// The time, in Unix milliseconds.
+    pub time_ms: u64,
+    /// Timers whose pending and failed jobs are left out.
+    #[serde(default)]
+    pub without_timers: Vec<String>,
+}
+
+/// Names a restore that has run, to undo it or to discard the data that it replaced.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OfRestore {
+    /// The partition.
+    pub name: String,
+    /// The restore; by default the partition's last.
+    #[serde(default)]
+    pub id: Option<String>,
+}
+
+/// The stage of a [`PartitionRestore`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RestorePhase {
+    /// The archive is being read. The partition serves its current data.
+    #[default]
+    Preparing,
+    /// The partition is paused while its data is exchanged.
+    Swapping,
+    /// The partition serves the restored data.
+    Completed,
+    /// The partition is paused while it gets the replaced data back.
+    Undoing,
+    /// The partition serves the replaced data again.
+    Undone,
+    /// Nothing was changed. After ten seconds, the same request starts another attempt.
+    Failed,
+}
+
+/// The state of a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PartitionRestore {
+    /// The partition.
+    pub name: PartitionId,
+    /// The restore.
+    pub id: String,
+    /// Its stage.
+    pub phase: RestorePhase,
+    /// Whether this request began the exchange of data, or discarded some.
+    pub changed: bool,
+    /// Whether the replaced data is kept.
+    pub undoable: bool,
+    /// Bytes read from the archive so far, while preparing.
+    pub done_bytes: u64,
+    /// Their estimated total; 0 until known.
+    pub total_bytes: u64,
+    /// Why it failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// Consequences that need attention.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+impl RestorePartition {
+    /// Checks the sizes of the fields.
+    ///
+    /// # Errors
+    /// A message that names the field and its limit.
+    pub fn check(&self) -> Result<(), String> {
+        let printable = self.id.bytes().all(|byte| byte.is_ascii_graphic());
+        if !printable || !(1..=MAX_RESTORE_ID_BYTES).contains(&self.id.len()) {
+            return Err(format!(
+                "the id of a restore must be 1 to {MAX_RESTORE_ID_BYTES} printable ASCII characters without spaces"
+            ));
+        }
+        if self.without_timers.len() > MAX_OMITTED_TIMERS {
+            return Err(format!(
+                "a restore can leave out at most {MAX_OMITTED_TIMERS} timers"
+            ));
+        }
+        Ok(())
+    }
+}

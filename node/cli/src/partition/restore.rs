@@ -1,0 +1,142 @@
+//! `flower partition restore`.
+
+use std::time::{Duration, Instant};
+
+use clap::{ArgGroup, Args};
+use flower_api::{
+    admin::{AdminError, Endpoint},
+    partitions::{OfRestore, PartitionRestore, RestorePartition, RestorePhase, path},
+    transport::{AdminRequest, AdminTransport, Patience},
+};
+use flower_server::backup::catalog::format_time;
+use serde::Serialize;
+
+use super::BUSY_LIMIT;
+use crate::{Failure, Output, admin_client::AdminClient, print, progress, restore::parse_time};
+
+const POLL: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("action").required(true))]
+pub(super) struct RestoreArgs {
+    /// The partition.
+    name: String,
+    /// The time to roll it back to, such as 2026-03-01T09:30:00Z.
+    #[arg(long, value_parser = parse_time, group = "action")]
+    time: Option<u64>,
+    /// Return to the data that the last restore replaced. Writes since that restore are dropped.
+    #[arg(long, group = "action")]
+    undo: bool,
+    /// Delete the data that the last restore replaced, or the copy of an interrupted one.
+    #[arg(long, group = "action")]
+    discard_undo: bool,
+    /// Leave out the jobs of this timer, so that it does not repeat its damage. Repeatable.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["undo", "discard_undo"])]
+    without_timer: Vec<String>,
+    /// Identifies the restore, which runs once. By default its time.
+    #[arg(long)]
+    id: Option<String>,
+    /// The partition's name again.
+    #[arg(long, value_name = "NAME")]
+    confirm: Option<String>,
+}
+
+pub(super) async fn restore(
+    client: &AdminClient,
+    at: &Endpoint,
+    args: RestoreArgs,
+    output: Output,
+) -> Result<(), Failure> {
+    let RestoreArgs { name, id, .. } = &args;
+    if args.confirm.as_ref() != Some(name) {
+        return Err(Failure::here(format!(
+            "this replaces or deletes data of the partition; to proceed, add --confirm {name}"
+        )));
+    }
+    let (name, id) = (name.clone(), id.clone());
+    let result = match args.time {
+        Some(time_ms) => {
+            let call = RestorePartition {
+                name,
+                id: id.unwrap_or_else(|| format_time(time_ms)),
+                time_ms,
+                without_timers: args.without_timer.clone(),
+            };
+            wait(client, at, path::RESTORE, &call).await?
+        }
+        None if args.undo => wait(client, at, path::UNDO_RESTORE, &OfRestore { name, id }).await?,
+        None => wait(client, at, path::DISCARD_UNDO, &OfRestore { name, id }).await?,
+    };
+    let summary = summary(&args, &result).map_err(Failure::here)?;
+    for warning in result.warnings.iter().filter(|_| result.changed) {
+        print::complain(format_args!("warning: {warning}"));
+    }
+    match output {
+        Output::Json => print::json(&result)?,
+        Output::Text => print::line(summary),
+    }
+    Ok(())
+}
+
+/// What has happened, or an error if the partition does not have the requested data.
+fn summary(args: &RestoreArgs, result: &PartitionRestore) -> Result<String, String> {
+    let (name, id) = (&args.name, &result.id);
+    let Some(time) = args.time.map(format_time) else {
+        return Ok(match (args.undo, result.changed) {
+            (true, true) => format!("Restore {id} of partition {name} is undone."),
+            (true, false) => format!("Restore {id} of partition {name} was already undone."),
+            (false, _) => format!("Partition {name} keeps no data for restore {id}."),
+        });
+    };
+    match result.phase {
+        RestorePhase::Failed => Err(format!(
+            "partition {name} is unchanged: {}",
+            result.error.as_deref().unwrap_or_default()
+        )),
+        RestorePhase::Completed if result.changed => Ok(format!(
+            "Partition {name} is restored to {time}. The replaced data is kept for --undo."
+        )),
+        // Only a caller that chose the id expects a repeated request to do nothing.
+        RestorePhase::Completed if args.id.is_some() => {
+            Ok(format!("Restore {id} of partition {name} has already run."))
+        }
+        _ => Err(format!(
+            "partition {name} is unchanged, because restore {id} has already run; to restore it again, add a new --id"
+        )),
+    }
+}
+
+/// Repeats a request until the restore has ended, also through a move or an election.
+async fn wait(
+    client: &AdminClient,
+    at: &Endpoint,
+    path: &'static str,
+    call: &impl Serialize,
+) -> Result<PartitionRestore, AdminError> {
+    let bar = progress::bytes("Restoring", 0);
+    let (mut answered, mut changed) = (Instant::now(), false);
+    loop {
+        let request = AdminRequest::with(at, path, Patience::Long, call)?;
+        match client
+            .exchange(at, request)
+            .await?
+            .decoded::<PartitionRestore>(at)
+        {
+            Ok(state) => {
+                answered = Instant::now();
+                changed |= state.changed;
+                match state.phase {
+                    RestorePhase::Preparing => {
+                        bar.set_length(state.total_bytes);
+                        bar.set_position(state.done_bytes);
+                    }
+                    RestorePhase::Swapping | RestorePhase::Undoing => changed = true,
+                    _ => return Ok(PartitionRestore { changed, ..state }),
+                }
+            }
+            Err(AdminError::Refused(why)) if why.retryable && answered.elapsed() < BUSY_LIMIT => {}
+            Err(error) => return Err(error),
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}

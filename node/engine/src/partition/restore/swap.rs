@@ -1,0 +1,250 @@
+//! Moves records between a partition's key spaces and a spare slot in its metadata.
+//!
+//! A slot's keys are `spare\0`, the slot's number, and a flat key: the number of a space and a key
+//! without the partition's prefix. Receipts are never exchanged, so a mutation that a restore has
+//! rolled back does not run again when its client retries it.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use flower_api::jobs::Kind;
+use serde::{Deserialize, Serialize};
+
+use super::{KEY, Record, Spare};
+use crate::{
+    Direction, Space, View, ViewError, Write,
+    data::{jobs::table_name, key::meta, partition::Partition},
+    deploy::layout,
+    partition::{
+        canary, catalog,
+        command::Step,
+        quota,
+        records::{BATCH_BYTES, BATCH_KEYS},
+    },
+};
+
+const SPARE_START: &[u8] = b"spare\0";
+const SPARE_END: &[u8] = b"spare\x01";
+/// Metadata that describes the tenant as it is now, not its data.
+const UNCHANGED: [&[u8]; 3] = [quota::KEY, KEY, canary::KEY];
+const SPACES: [Space; 6] = [
+    Space::Meta,
+    Space::Data,
+    Space::Index,
+    Space::Deploy,
+    Space::Readers,
+    Space::Cells,
+];
+
+/// Records in the order of their flat keys. The value of a deployment includes its bundle.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Batch {
+    records: Vec<(Bytes, Bytes)>,
+    #[serde(skip)]
+    bytes: usize,
+}
+
+impl Batch {
+    /// The next records of a partition after a flat key; none after the last.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn read(group: &dyn View, partition: &Partition, after: &[u8]) -> Result<Self, ViewError> {
+        let mut batch = Self::default();
+        for space in SPACES {
+            let [start, end] = partition.range(space).map(|key| key.to_vec());
+            let from = match after.split_first() {
+                Some((last, _)) if *last > space as u8 => continue,
+                Some((last, key)) if *last == space as u8 => partition.prefixed(space, key),
+                _ => start.clone(),
+            };
+            let ranges = match space {
+                Space::Meta => {
+                    let [gap, rest] =
+                        [SPARE_START, SPARE_END].map(|key| partition.prefixed(space, key));
+                    vec![(from.clone(), gap), (from.max(rest), end)]
+                }
+                _ => vec![(from, end)],
+            };
+            for (from, to) in ranges {
+                batch.add_live(group, space, [&from, &to], start.len())?;
+            }
+        }
+        Ok(batch)
+    }
+
+    /// The last flat key.
+    pub fn last(&self) -> Option<Bytes> {
+        self.records.last().map(|(key, _)| key.clone())
+    }
+
+    /// Removes the jobs of a timer, with their index entries and counts.
+    pub fn omit_timer(&mut self, name: &str) {
+        let table = table_name(Kind::Timer, name);
+        let prefixes = [
+            (Space::Meta, meta::JOB_COUNTS),
+            (Space::Data, b""),
+            (Space::Index, b""),
+        ]
+        .map(|(space, start)| [&[space as u8], start, table.as_bytes(), b"\0"].concat());
+        self.records
+            .retain(|(key, _)| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
+    }
+
+    fn add_live(
+        &mut self,
+        group: &dyn View,
+        space: Space,
+        range: [&[u8]; 2],
+        prefix_bytes: usize,
+    ) -> Result<(), ViewError> {
+        let mut result = Ok(());
+        if self.is_full() {
+            return result;
+        }
+        scan(group, space, range, &mut |key, value| {
+            let key = &key[prefix_bytes..];
+            let flat = [&[space as u8], key].concat();
+            match space {
+                Space::Meta if UNCHANGED.contains(&key) => {}
+                Space::Deploy => {
+                    let bundle = group.get(space, &layout::shared_key(key));
+                    result =
+                        bundle.map(|bundle| self.push(flat, catalog::encode(&(value, bundle))));
+                }
+                _ => self.push(flat, value.to_vec()),
+            }
+            result.is_ok() && !self.is_full()
+        })?;
+        result
+    }
+
+    /// The stored records of a metadata range, without the first `prefix_bytes` of their keys.
+    fn stored(group: &dyn View, range: [&[u8]; 2], prefix_bytes: usize) -> Result<Self, ViewError> {
+        let mut batch = Self::default();
+        scan(group, Space::Meta, range, &mut |key, value| {
+            batch.push(key[prefix_bytes..].to_vec(), value.to_vec());
+            !batch.is_full()
+        })?;
+        Ok(batch)
+    }
+
+    fn push(&mut self, key: Vec<u8>, value: Vec<u8>) {
+        self.bytes += key.len() + value.len();
+        self.records.push((key.into(), value.into()));
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= BATCH_BYTES || self.records.len() >= BATCH_KEYS
+    }
+}
+
+/// Visits the records strictly between two keys.
+fn scan(
+    view: &dyn View,
+    space: Space,
+    range: [&[u8]; 2],
+    visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+) -> Result<(), ViewError> {
+    if range[0] >= range[1] {
+        return Ok(());
+    }
+    let [from, to] = range.map(Bound::Excluded);
+    view.scan(space, from, to, Direction::Forward, visit)
+}
+
+fn slot_key(partition: &Partition, slot: u64, flat: &[u8]) -> Vec<u8> {
+    let key = [SPARE_START, &slot.to_be_bytes(), flat].concat();
+    partition.prefixed(Space::Meta, &key)
+}
+
+impl Step<'_> {
+    pub(super) fn put_spare(&mut self, partition: &Partition, spare: &mut Spare, batch: &Batch) {
+        for (flat, value) in &batch.records {
+            spare.bytes += (flat.len() + value.len()) as u64;
+            let key = slot_key(partition, spare.slot, flat);
+            self.patch.put(Space::Meta, key, value.clone());
+        }
+    }
+
+    /// Exchanges the next range of keys with the kept slot. Returns false once none is left.
+    pub(super) fn swap(
+        &mut self,
+        partition: &Partition,
+        record: &mut Record,
+    ) -> Result<bool, ViewError> {
+        let after = std::mem::take(&mut record.cursor);
+        let Some(spare) = &mut record.kept else {
+            return Ok(false);
+        };
+        let slot = spare.slot;
+        let key = |slot, flat: &[u8]| slot_key(partition, slot, flat);
+        let range = [&key(slot, &after)[..], &key(slot + 1, b"")];
+        let mut incoming = Batch::stored(self.view, range, key(slot, b"").len())?;
+        let mut outgoing = Batch::read(self.view, partition, &after)?;
+        // Beyond the end of a full batch, one side's records are not known.
+        let both = [&incoming, &outgoing];
+        let full = both.iter().filter(|batch| batch.is_full());
+        let end = full.filter_map(|batch| batch.last()).min();
+        let Some(end) = end.or(incoming.last().max(outgoing.last())) else {
+            return Ok(false);
+        };
+        for batch in [&mut incoming, &mut outgoing] {
+            batch.records.retain(|(flat, _)| *flat <= end);
+        }
+        for (flat, _) in &outgoing.records {
+            self.put_live(partition, flat, None)?;
+        }
+        for (flat, value) in incoming.records {
+            spare.bytes = spare
+                .bytes
+                .saturating_sub((flat.len() + value.len()) as u64);
+            self.patch.delete(Space::Meta, key(slot, &flat));
+            self.put_live(partition, &flat, Some(value))?;
+        }
+        self.put_spare(partition, spare, &outgoing);
+        record.cursor = end.into();
+        Ok(true)
+    }
+
+    fn put_live(
+        &mut self,
+        partition: &Partition,
+        flat: &Bytes,
+        mut value: Option<Bytes>,
+    ) -> Result<(), ViewError> {
+        let space = flat.first().and_then(|number| Space::from_number(*number));
+        let space = space.ok_or_else(|| ViewError("a staged record is corrupt".into()))?;
+        let key = flat.slice(1..);
+        if let (Space::Deploy, Some(both)) = (space, &value) {
+            let (own, bundle): (Bytes, Option<Bytes>) = catalog::decode(both)?;
+            if let Some(bundle) = bundle {
+                layout::share(self.view, &key, &bundle, &mut self.patch)?;
+            }
+            value = Some(own);
+        }
+        self.write(partition, Write { space, key, value })
+    }
+
+    /// Removes a batch from the slots that `record` no longer names. Returns false if they are empty.
+    pub(super) fn remove_dropped(
+        &mut self,
+        partition: &Partition,
+        record: &Record,
+    ) -> Result<bool, ViewError> {
+        let mut slots: Vec<_> = record.spares().map(|spare| spare.slot).collect();
+        slots.sort_unstable();
+        let starts = std::iter::once(0).chain(slots.iter().map(|slot| slot + 1));
+        for (from, to) in starts.zip(slots.iter().copied().chain([u64::MAX])) {
+            let [from, to] = [from, to].map(|slot| slot_key(partition, slot, b""));
+            let batch = Batch::stored(self.view, [&from, &to], 0)?;
+            if !batch.records.is_empty() {
+                for (key, _) in batch.records {
+                    self.patch.delete(Space::Meta, key);
+                }
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}

@@ -1,0 +1,140 @@
+//! Starts, inspects and stops canaries in all groups.
+
+use std::sync::Arc;
+
+use flower_api::{
+    PartitionId,
+    admin::Done,
+    partitions::{CanaryInfo, CanaryList, MAX_CANARIES, StartCanaries},
+    wire::{self, ReadClass},
+};
+use flower_engine::{
+    deploy,
+    partition::{
+        Command, Partition,
+        canary::{self, Bundle},
+    },
+};
+use futures::future::{join_all, try_join_all};
+
+use super::{Coordinator, Deployer, Result, rpc::Request};
+use crate::{
+    env::Mono, group::builds, net::problem::malformed, partition::write::route::Origin,
+    workers::Outcomes,
+};
+
+impl Deployer {
+    /// Leader of group 0 only. No partition changes unless all of them exist.
+    pub(crate) async fn start_canaries(
+        &self,
+        call: StartCanaries,
+        deadline: Mono,
+    ) -> Result<CanaryList> {
+        self.admit_bundle(&call.source)?;
+        self.group.act_for(&call.fence, deadline).await?;
+        let cluster = &self.cluster;
+        cluster.inspect_canaries(&call.partitions, deadline).await?;
+        let source: Arc<str> = call.source.into();
+        let manifest = self.inspect_bundle(&source, deadline).await?;
+        if !call.partial {
+            self.validate_partitions(&source, &manifest, deadline)
+                .await?;
+        }
+        let bundle = Bundle::new(source, &manifest);
+        for partition in parse(&call.partitions)? {
+            let group = cluster.holder(&partition, deadline).await?;
+            let start = Command::StartCanary(partition, bundle.clone());
+            cluster.run_in(group, start, deadline).await?;
+        }
+        cluster.inspect_canaries(&call.partitions, deadline).await
+    }
+}
+
+impl Coordinator {
+    pub(crate) async fn inspect_canaries(
+        &self,
+        names: &[String],
+        deadline: Mono,
+    ) -> Result<CanaryList> {
+        let inspect = async |partition: Partition| {
+            let group = self.holder(&partition, deadline).await?;
+            self.ask(group, &Request::Canary(partition), deadline).await
+        };
+        let mut requests = Vec::new();
+        for partition in parse(names)? {
+            requests.push(inspect(partition));
+        }
+        let partitions = try_join_all(requests).await?;
+        Ok(CanaryList { partitions })
+    }
+
+    /// Reaches every group that responds, and fails if one does not.
+    pub(crate) async fn stop_canaries(&self, deadline: Mono) -> Result<Done> {
+        let mut requests = Vec::new();
+        for group in self.all_groups()? {
+            requests.push(self.run_in(group, Command::StopCanaries, deadline));
+        }
+        let mut failures = join_all(requests).await.into_iter().filter_map(Result::err);
+        // A release without canaries cannot decode the request.
+        match failures.find(|problem| problem.code != wire::code::MALFORMED) {
+            Some(problem) => Err(problem),
+            None => Ok(self.group.done()),
+        }
+    }
+
+    /// Describes a partition of this group.
+    pub(super) async fn canary(
+        &self,
+        partition: &Partition,
+        origin: &Origin,
+    ) -> Result<CanaryInfo> {
+        let request = Request::OwnOutcomes(partition.clone());
+        let mut sum = self.group.workers.meters().outcomes(partition.name());
+        for other in self.ask_members::<Outcomes>(&request, origin).await {
+            sum.calls += other.calls;
+            sum.errors += other.errors;
+        }
+        let group = self
+            .group
+            .reader
+            .view(ReadClass::Fresh, origin.deadline)
+            .await?;
+        if let Some(problem) = self.group.stored(partition.refusal(&*group))? {
+            return Err(problem);
+        }
+        let view = partition.within(&*group);
+        let (build, failed_build) = self.group.stored(builds(&view))?;
+        Ok(CanaryInfo {
+            name: PartitionId(partition.to_string()),
+            canary: self.group.stored(canary::of(&*group, partition))?,
+            deployment: self
+                .group
+                .stored(deploy::active(&view))?
+                .map(|(hash, ..)| hash),
+            build,
+            failed_build,
+            calls: sum.calls,
+            errors: sum.errors,
+        })
+    }
+}
+
+fn parse(names: &[String]) -> Result<Vec<Partition>> {
+    if !(1..=MAX_CANARIES).contains(&names.len()) {
+        return Err(malformed(format!("name 1 to {MAX_CANARIES} partitions")));
+    }
+    let mut partitions = Vec::new();
+    for name in names {
+        let partition = Partition::new(name).map_err(malformed)?;
+        if partition.is_root() {
+            return Err(malformed(
+                "the default partition '_' cannot be a canary; use a named one",
+            ));
+        }
+        if partitions.contains(&partition) {
+            return Err(malformed(format!("partition '{partition}' is named twice")));
+        }
+        partitions.push(partition);
+    }
+    Ok(partitions)
+}

@@ -1,0 +1,364 @@
+//! Restores a partition that this node's group holds, and undoes that. Leader only.
+//!
+//! A background task stages the archived copy. Only a later request pauses the partition, so a
+//! restore that nobody waits for any more changes nothing. The engine does the exchange.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use flower_api::{
+    PartitionId, admin,
+    backup::{Job, Phase},
+    jobs::Kind,
+    partitions::{PartitionRestore, RestorePartition, RestorePhase},
+    wire::{self, Problem, ReadClass},
+};
+use flower_engine::{
+    View, deploy, jobs,
+    partition::{
+        Command, Partition,
+        catalog::State,
+        restore::{self, Batch, Change, Record},
+    },
+};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::{
+    Result,
+    rpc::{conflict, run},
+};
+use crate::{
+    backup::{Archived, Backups, Tracker, catalog::format_time},
+    env::{LaneId, Mono},
+    group::Group,
+};
+
+const STEP_LIMIT: Duration = Duration::from_secs(30);
+/// Restores that one leader prepares or has failed.
+const MAX_JOBS: usize = 64;
+
+/// A request about one partition's restores.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Action {
+    Run(RestorePartition),
+    /// The id defaults to the last restore's.
+    Undo(Option<String>),
+    Discard(Option<String>),
+}
+
+pub(super) struct Restorer {
+    group: Arc<Group>,
+    backups: Arc<Backups>,
+    /// The copies in preparation, by partition, id and source.
+    jobs: Mutex<BTreeMap<Key, Tracker>>,
+}
+
+type Key = (Partition, String, String);
+
+impl Restorer {
+    pub fn new(group: Arc<Group>, backups: Arc<Backups>) -> Self {
+        Self {
+            group,
+            backups,
+            jobs: Mutex::default(),
+        }
+    }
+
+    pub async fn act(
+        self: &Arc<Self>,
+        partition: &Partition,
+        action: &Action,
+        deadline: Mono,
+    ) -> Result<PartitionRestore> {
+        let (record, _) = self.read(partition, deadline).await?;
+        let (id, change) = match action {
+            Action::Run(call) => {
+                let source = source(call);
+                let staged = record.staged.as_ref();
+                match record.past(&call.id) {
+                    Some(past) if past.source != source => {
+                        return Err(conflict(format!(
+                            "restore '{}' has already run, to {}; use another id",
+                            call.id, past.source
+                        )));
+                    }
+                    Some(_) => (call.id.clone(), None),
+                    None if staged
+                        .is_some_and(|s| s.sealed && s.id == call.id && s.source == source) =>
+                    {
+                        (call.id.clone(), Some(Change::Swap))
+                    }
+                    None => return self.prepare(partition, call),
+                }
+            }
+            Action::Undo(id) => {
+                let id = id.as_ref().or(record.history.last().map(|past| &past.id));
+                let past = id.and_then(|id| record.past(id));
+                let past =
+                    past.ok_or_else(|| restore::unknown(partition, id.map(String::as_str)))?;
+                (past.id.clone(), (!past.undone).then_some(Change::Undo))
+            }
+            Action::Discard(id) => {
+                let spares = || {
+                    record
+                        .staged
+                        .iter()
+                        .chain(&record.kept)
+                        .map(|spare| &spare.id)
+                };
+                let last = record.history.last().map(|past| &past.id);
+                let id = id.as_ref().or(spares().next()).or(last);
+                let is_stored = spares().any(|stored| Some(stored) == id);
+                let known = id.filter(|id| is_stored || record.past(id).is_some());
+                let id =
+                    known.ok_or_else(|| restore::unknown(partition, id.map(String::as_str)))?;
+                (id.clone(), is_stored.then_some(Change::Discard))
+            }
+        };
+        let changed = change.is_some();
+        if let Some(change) = change {
+            info!(%partition, id, ?change, "changing a partition's restore");
+            self.step(partition, &id, change).await?;
+        }
+        let (record, state) = self.read(partition, deadline).await?;
+        Ok(PartitionRestore {
+            changed,
+            ..describe(partition, &id, &record, &state)
+        })
+    }
+
+    async fn read(&self, partition: &Partition, deadline: Mono) -> Result<(Record, State)> {
+        let view = self.group.reader.view(ReadClass::Fresh, deadline).await?;
+        let tenancy = self.group.stored(partition.tenancy(&*view))?;
+        match tenancy.map(|tenancy| tenancy.state) {
+            Some(state @ (State::Active(_) | State::Swapping)) => {
+                Ok((self.group.stored(Record::of(&*view, partition))?, state))
+            }
+            None | Some(State::Deleted) => Err(partition.unknown()),
+            Some(_) => Err(partition.moving()),
+        }
+    }
+
+    /// Starts or polls the staging of a copy.
+    fn prepare(
+        self: &Arc<Self>,
+        partition: &Partition,
+        call: &RestorePartition,
+    ) -> Result<PartitionRestore> {
+        self.backups.check_enabled()?;
+        let (key, now) = (
+            (partition.clone(), call.id.clone(), source(call)),
+            self.group.now(),
+        );
+        let mut jobs = self.jobs.lock();
+        let job = match jobs.get(&key).and_then(|job| job.poll(now)) {
+            Some(job) => job,
+            None => {
+                if jobs.len() >= MAX_JOBS {
+                    jobs.retain(|_, job| job.is_running());
+                }
+                if jobs.len() >= MAX_JOBS {
+                    let detail = format!("the group is preparing {MAX_JOBS} restores; retry later");
+                    let problem = Problem::new(429, wire::code::OVERLOADED, "Overloaded", detail);
+                    return Err(Box::new(problem.retryable()));
+                }
+                let job = Tracker::default();
+                jobs.insert(key.clone(), job.clone());
+                let task = self.clone().keep_staging(key, call.clone(), job);
+                self.group.env.tasks.spawn_brief("partition restore", task);
+                Job::default()
+            }
+        };
+        Ok(PartitionRestore {
+            name: PartitionId(partition.to_string()),
+            id: call.id.clone(),
+            phase: match job.phase {
+                Phase::Failed => RestorePhase::Failed,
+                _ => RestorePhase::Preparing,
+            },
+            changed: false,
+            undoable: false,
+            done_bytes: job.done_bytes,
+            total_bytes: job.total_bytes,
+            error: job.error,
+            warnings: Vec::new(),
+        })
+    }
+
+    /// Only a lasting failure is remembered. After any other end, the next request continues.
+    async fn keep_staging(self: Arc<Self>, key: Key, call: RestorePartition, job: Tracker) {
+        let mut leadership = self.group.consensus.leadership();
+        let leads = leadership.borrow_and_update().is_some();
+        let result = tokio::select! {
+            biased;
+            () = self.group.env.tasks.stopping() => return,
+            _ = leadership.changed(), if leads => Ok(()),
+            result = self.stage(&key.0, &call, &job), if leads => result,
+            () = async {}, if !leads => Ok(()),
+        };
+        match &result {
+            Err(error)
+                if !error
+                    .downcast_ref::<Refused>()
+                    .is_some_and(Refused::is_transient) =>
+            {
+                warn!(partition = %key.0, id = key.1, error = format!("{error:#}"), "a restore failed");
+                job.finish(&result);
+            }
+            _ => drop(self.jobs.lock().remove(&key)),
+        }
+    }
+
+    async fn stage(
+        &self,
+        partition: &Partition,
+        call: &RestorePartition,
+        job: &Tracker,
+    ) -> anyhow::Result<()> {
+        let env = &self.group.env;
+        let archived = self.backups.partition_at(partition, call.time_ms, job);
+        let archived = Arc::new(archived.await?);
+        let result = self.copy(partition, call, &archived).await;
+        env.run_on(LaneId::Backup, move || drop(archived)).await?;
+        result
+    }
+
+    async fn copy(
+        &self,
+        partition: &Partition,
+        call: &RestorePartition,
+        archived: &Arc<Archived>,
+    ) -> anyhow::Result<()> {
+        let env = &self.group.env;
+        let step = async |change| {
+            self.step(partition, &call.id, change)
+                .await
+                .map_err(Refused)
+        };
+        let (from, name, omitted) = (
+            archived.clone(),
+            partition.clone(),
+            call.without_timers.clone(),
+        );
+        let now_ms = env.clock.wall_ms();
+        let check = move || check_timers(&name.within(from.state.view()), &omitted, now_ms);
+        let mut warnings = env.run_on(LaneId::Backup, check).await??;
+        warnings.extend_from_slice(&archived.restored.warnings);
+        step(Change::Begin(source(call))).await?;
+        let (mut after, mut batches) = (Bytes::new(), 0);
+        loop {
+            let (from, name) = (archived.clone(), partition.clone());
+            let read = move || Batch::read(from.state.view(), &name, &after);
+            let mut batch = env.run_on(LaneId::Backup, read).await??;
+            let Some(last) = batch.last() else { break };
+            after = last;
+            for timer in &call.without_timers {
+                batch.omit_timer(timer);
+            }
+            if let Err(problem) = step(Change::Stage(batches, batch)).await {
+                // A full volume is the likeliest cause, so the partial copy must not stay.
+                let _ = step(Change::Discard).await;
+                return Err(problem.into());
+            }
+            batches += 1;
+        }
+        let seal = Change::Seal {
+            batches,
+            revision: archived.restored.revision,
+            warnings,
+        };
+        Ok(step(seal).await?)
+    }
+
+    async fn step(&self, partition: &Partition, id: &str, change: Change) -> Result<()> {
+        let command = Command::Restore(partition.clone(), id.to_owned(), change);
+        run(
+            &self.group,
+            Arc::new(command),
+            self.group.now() + STEP_LIMIT,
+        )
+        .await
+    }
+}
+
+/// The group's refusal of a step.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .0.detail)]
+struct Refused(Box<Problem>);
+
+impl Refused {
+    /// Whether the same restore may succeed without anybody's help.
+    fn is_transient(&self) -> bool {
+        let Problem {
+            code,
+            retryable,
+            outcome,
+            ..
+        } = &*self.0;
+        let is_unsure = *retryable || *outcome == wire::Outcome::Unknown;
+        (is_unsure && code != wire::code::STORAGE_FULL) || code == admin::code::NOT_LEADER
+    }
+}
+
+/// Describes the data that a request asks for.
+fn source(call: &RestorePartition) -> String {
+    let time = format_time(call.time_ms);
+    match call.without_timers.is_empty() {
+        true => time,
+        false => format!("{time} without {:.200}", call.without_timers.join(", ")),
+    }
+}
+
+fn describe(partition: &Partition, id: &str, record: &Record, state: &State) -> PartitionRestore {
+    let kept = record.kept.as_ref().filter(|spare| spare.id == id);
+    let swapping = kept.is_some() && *state == State::Swapping;
+    let undone = record.past(id).map(|past| past.undone);
+    PartitionRestore {
+        name: PartitionId(partition.to_string()),
+        id: id.to_owned(),
+        phase: match (undone, swapping) {
+            (None, _) => RestorePhase::Failed,
+            (Some(false), true) => RestorePhase::Swapping,
+            (Some(false), false) => RestorePhase::Completed,
+            (Some(true), true) => RestorePhase::Undoing,
+            (Some(true), false) => RestorePhase::Undone,
+        },
+        changed: false,
+        undoable: kept.is_some() && undone == Some(false),
+        done_bytes: 0,
+        total_bytes: 0,
+        error: undone
+            .is_none()
+            .then(|| "its staged copy was discarded".to_owned()),
+        warnings: kept
+            .filter(|_| undone == Some(false))
+            .map(|spare| spare.warnings.clone())
+            .unwrap_or_default(),
+    }
+}
+
+/// Fails unless the `omitted` timers exist. Returns a warning for each other one that is overdue.
+fn check_timers(view: &dyn View, omitted: &[String], now_ms: u64) -> anyhow::Result<Vec<String>> {
+    let mut timers = match deploy::current(view).context("cannot read the archived application")? {
+        Some(deployment) => jobs::summaries(view, &deployment, now_ms)?,
+        None => Vec::new(),
+    };
+    timers.retain(|one| one.declaration.kind == Kind::Timer);
+    for name in omitted {
+        let exists = timers.iter().any(|one| one.name == *name);
+        ensure!(
+            exists,
+            "the application had no timer '{name:.128}' at that time"
+        );
+    }
+    timers.retain(|one| one.overdue_ms > 0 && !omitted.contains(&one.name));
+    let warnings = timers.iter().map(|one| {
+        format!(
+            "timer '{}' was overdue ({} pending) and ran again; to prevent that, restore without it",
+            one.name, one.pending
+        )
+    });
+    Ok(warnings.collect())
+}
