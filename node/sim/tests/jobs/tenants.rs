@@ -56,21 +56,28 @@ async fn post(
     cluster.admin().exchange(&at, request).await?.decoded(&at)
 }
 
-async fn form(cluster: Cluster) {
+fn registration() -> Value {
     let node =
         |host| json!({"client": format!("{host}:{CLIENT}"), "admin": format!("{host}:{ADMIN}")});
     let groups = [0, 1].map(|group| json!({"group": group, "nodes": GROUPS[group].map(node)}));
+    json!({"fence": {}, "groups": groups})
+}
+
+fn source() -> String {
+    flower_sim::APP.to_owned()
+        + &APP.replace("mutation, query, queue, t, table, timer", "queue, timer")
+}
+
+async fn form(cluster: Cluster) {
     for hosts in GROUPS {
         cluster.form(&names(&hosts)).await;
     }
-    let source = flower_sim::APP.to_owned()
-        + &APP.replace("mutation, query, queue, t, table, timer", "queue, timer");
     for (path, body) in [
-        (path::GROUPS, json!({"fence": {}, "groups": groups})),
+        (path::GROUPS, registration()),
         (path::PARTITIONS, json!({"name": TENANTS[0]})),
         (
             flower_api::admin::path::DEPLOY,
-            json!({"fence": {}, "source": source}),
+            json!({"fence": {}, "source": source()}),
         ),
         (path::PARTITIONS, json!({"name": TENANTS[1]})),
     ] {
@@ -130,6 +137,46 @@ async fn keep_moving(cluster: Cluster, mut rng: StdRng, moving: Rc<Cell<bool>>) 
         )
         .await;
         sleep(rng.random_range(0..400)).await;
+    }
+}
+
+/// Closes, removes and readmits group 1, and starts and stops a canary, at random.
+async fn keep_reshaping(cluster: Cluster, mut rng: StdRng, moving: Rc<Cell<bool>>) {
+    let canary = json!({"fence": {}, "partitions": [TENANTS[0]], "source": source() + "// 2"});
+    while moving.get() {
+        let (path, body) = match rng.random_range(0..7) {
+            0 | 1 => (path::SHRINK, json!({"fence": {}, "groups": 1})),
+            2 => (path::SHRINK, json!({"fence": {}, "groups": 2})),
+            3 | 4 => (path::GROUPS, registration()),
+            5 => (path::START_CANARIES, canary.clone()),
+            _ => (path::STOP_CANARIES, Value::Null),
+        };
+        let request = post(&cluster, HOSTS[rng.random_range(0..3)], path, body);
+        let _ = tokio::time::timeout(Duration::from_secs(1), request).await;
+        sleep(rng.random_range(0..800)).await;
+    }
+}
+
+async fn remove_group(cluster: Cluster) {
+    let shrink = || {
+        post(
+            &cluster,
+            HOSTS[0],
+            path::SHRINK,
+            json!({"fence": {}, "groups": 1}),
+        )
+    };
+    while !shrink().await.is_ok_and(|shrunk| shrunk["groups"] == 1) {
+        for name in TENANTS {
+            let _ = post(
+                &cluster,
+                HOSTS[0],
+                path::MOVE,
+                json!({"name": name, "group": 0}),
+            )
+            .await;
+        }
+        sleep(100).await;
     }
 }
 
@@ -210,7 +257,7 @@ fn check_storage(world: &mut World, tenant: &str) {
     );
 }
 
-fn simulate(seed: u64) {
+fn simulate(seed: u64, reshapes: bool) {
     let hosts = names(GROUPS.as_flattened());
     let mut world = World::new(&Shape {
         seed,
@@ -230,11 +277,28 @@ fn simulate(seed: u64) {
     world.spawn("mover", async move {
         keep_moving(Cluster::new("mover", &audit), rng, flag).await
     });
+    if reshapes {
+        let (audit, rng, flag) = (
+            world.audit.clone(),
+            world.seeds.child("groups").rng(),
+            moving.clone(),
+        );
+        world.spawn("reshaper", async move {
+            keep_reshaping(Cluster::new("reshaper", &audit), rng, flag).await
+        });
+    }
     let mut rng = world.seeds.child("faults").rng();
     for stage in STAGES {
         interrupt(&mut world, &mut rng, stage);
     }
     moving.set(false);
+    if reshapes {
+        world.script(|name, audit| async move { remove_group(Cluster::new(&name, &audit)).await });
+    }
+    check(&mut world, tenants);
+}
+
+fn check(world: &mut World, tenants: [(&'static str, (Clients, Watched)); 2]) {
     tenants
         .iter()
         .for_each(|(_, (clients, _))| clients.stop.store(true, Ordering::Relaxed));
@@ -255,7 +319,7 @@ fn simulate(seed: u64) {
             assert_eq!(judge(&ending).or(watched.wrong()), None);
             assert!(traces.len() > 10, "the clients made no progress");
         });
-        check_storage(&mut world, tenant);
+        check_storage(world, tenant);
     }
     for hosts in GROUPS {
         assert_eq!(
@@ -270,6 +334,14 @@ fn simulate(seed: u64) {
 fn tenants_stay_consistent_while_moves_are_interrupted() {
     for seed in crate::jobs::seeds(2) {
         println!("seed {seed}");
-        entropy::with_seed(seed, move || simulate(seed));
+        entropy::with_seed(seed, move || simulate(seed, false));
+    }
+}
+
+#[test]
+fn tenants_stay_consistent_while_a_group_leaves_and_returns() {
+    for seed in crate::jobs::seeds(1) {
+        println!("seed {seed}");
+        entropy::with_seed(seed, move || simulate(seed, true));
     }
 }
