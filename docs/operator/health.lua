@@ -1,6 +1,7 @@
--- Argo CD health check for FlowerCluster, FlowerPartition and FlowerBackup.
+-- Argo CD health check for FlowerCluster, FlowerPartition, FlowerBackup and FlowerRestore.
 local status = obj.status or {}
-if status.observedGeneration ~= obj.metadata.generation and status.phase ~= "Completed" then
+local backedUp = obj.kind == "FlowerBackup" and status.phase == "Completed"
+if status.observedGeneration ~= obj.metadata.generation and not backedUp then
   return { status = "Progressing", message = "waiting for the Flower operator" }
 end
 
@@ -17,7 +18,7 @@ end
 if hold == "Paused" or hold == "Hibernated" then
   return { status = "Suspended", message = status.plan.message }
 end
-if obj.kind == "FlowerPartition" and (ready.reason == "Paused" or ready.reason == "Hibernated") then
+if obj.kind ~= "FlowerCluster" and (ready.reason == "Paused" or ready.reason == "Hibernated") then
   return { status = "Suspended", message = ready.message }
 end
 if conditions.Reconciling then

@@ -25,7 +25,7 @@ type state struct {
 
 func states(t *testing.T) []state {
 	var all []state
-	for _, kind := range []string{"FlowerCluster", "FlowerPartition", "FlowerBackup"} {
+	for _, kind := range []string{"FlowerCluster", "FlowerPartition", "FlowerBackup", "FlowerRestore"} {
 		text, err := os.ReadFile(filepath.Join(os.Getenv("KSTATUS_STATES"), kind+".json"))
 		if err != nil {
 			t.Fatalf("%v; start this test with e2e/kstatus/run", err)

@@ -28,7 +28,9 @@ fn resource(kind: &str) -> ApiResource {
         "PodDisruptionBudget" => ("policy", "v1"),
         "NetworkPolicy" | "Ingress" => ("networking.k8s.io", "v1"),
         "Gateway" | "GatewayClass" | "HTTPRoute" => ("gateway.networking.k8s.io", "v1"),
-        "FlowerCluster" | "FlowerBackup" | "FlowerPartition" => ("flowerdb.dev", "v1alpha1"),
+        "FlowerCluster" | "FlowerBackup" | "FlowerPartition" | "FlowerRestore" => {
+            ("flowerdb.dev", "v1alpha1")
+        }
         "PodMonitor" | "PrometheusRule" => ("monitoring.coreos.com", "v1"),
         "Lease" => ("coordination.k8s.io", "v1"),
         "ClusterRole" | "ClusterRoleBinding" | "Role" | "RoleBinding" => {

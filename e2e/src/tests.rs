@@ -8,6 +8,7 @@ use crate::flavor::Flavor;
 
 mod admission;
 mod adoption;
+mod app_rollback;
 mod auto_restore;
 mod backup;
 mod bad_image;
@@ -54,7 +55,9 @@ mod restarts;
 mod scales;
 mod secrets;
 mod set_deleted;
+mod shrinks;
 mod storage_full;
+mod tenant_restore;
 mod tenants;
 mod tls;
 mod upgrade;
@@ -141,6 +144,10 @@ pub const ALL: &[Test] = &[
     group_faults::TEST,
     tenants::TEST,
     rebalancing::TEST,
+    shrinks::SHRINKS,
+    shrinks::AUTOSCALING,
+    tenant_restore::TEST,
+    app_rollback::TEST,
     gitops::TEST,
     hibernation::TEST,
     network_policy::TEST,

@@ -211,6 +211,15 @@ reasons! {
     GroupsRegistered,
     PartitionsFailed,
     PartitionsRejected,
+    RemovingGroups,
+    RemovalBlocked,
+    GroupRemoved,
+    // Autoscaling
+    AutoscalingInvalid,
+    Autoscaled,
+    // Application rollouts
+    CheckingApp,
+    CanaryBlocked,
     // Image rollouts
     CheckingImage,
     RolledBack,
@@ -229,6 +238,9 @@ reasons! {
     PartitionRecreated,
     PartitionDeleted,
     Rebalancing,
+    // FlowerRestores
+    PartitionMissing,
+    UndoFailed,
     // Hibernation
     Hibernating,
     Hibernated,
@@ -300,6 +312,7 @@ impl Reason {
                 | Self::AuthSecretImmutable
                 | Self::ApplyRefused
                 | Self::GroupsInvalid
+                | Self::AutoscalingInvalid
                 | Self::TlsInvalid
                 | Self::BackupInvalid
                 | Self::EndUsersInvalid
@@ -328,6 +341,8 @@ impl Reason {
                 | Self::Hibernated
                 | Self::ConfiguringTls
                 | Self::CheckingImage
+                | Self::CheckingApp
+                | Self::RemovingGroups
                 | Self::Restoring
         )
     }

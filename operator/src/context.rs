@@ -117,6 +117,9 @@ pub struct RefusedBundle {
 /// Prefix of [`RefusedBundle::why`] if `spec.app.allowPartial` would let the bundle through.
 pub(crate) const PARTITIONS_REJECTED: &str = "the rows of some partitions do not fit it";
 
+/// Prefix of the reason for which a bundle is not deployed, if its canaries failed.
+pub(crate) const ROLLED_BACK: &str = "was rolled back";
+
 /// A deferred deployment, which a group could not accept yet.
 #[derive(Debug, Clone)]
 pub struct PutOff {
@@ -143,6 +146,16 @@ impl Ctx {
             .get(uid)
             .filter(|one| one.hash == hash && one.at.elapsed() < RETRY_REFUSED)
             .map(|one| one.why.clone())
+    }
+    /// Records that a group has rejected this bundle.
+    pub(crate) fn refuse(&self, uid: &str, hash: &str, failed_at: Option<Revision>, why: &str) {
+        let refused = RefusedBundle {
+            hash: hash.to_owned(),
+            why: why.to_owned(),
+            failed_at,
+            at: Instant::now(),
+        };
+        self.refused.lock().insert(uid.to_owned(), refused);
     }
     /// Defers this bundle's deployment, so that other steps can run first.
     pub fn defer(&self, uid: &str, hash: &str, why: &str) {

@@ -8,6 +8,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub mod autoscaling;
 pub mod backup;
 pub mod capacity;
 pub mod end_users;
@@ -16,6 +17,7 @@ pub mod generate;
 pub mod partition;
 pub mod pod;
 pub mod rebalancing;
+pub mod restore;
 pub mod rollout;
 pub mod security;
 pub mod settings;
@@ -86,16 +88,19 @@ pub const API_VERSION: &str = "flowerdb.dev/v1alpha1";
 #[x_kube(validation = Rule::new("!(has(self.restore) && has(self.backup) && has(self.backup.autoRestore) && self.backup.autoRestore)")
     .message("set only one of restore and backup.autoRestore"))]
 pub struct FlowerClusterSpec {
-    /// Number of Raft groups, from 1 to 64. It can only grow, which restarts no pod.
+    /// Number of Raft groups, from 1 to 64. Changing it restarts no pod. Lowering it moves the
+    /// partitions of the highest groups to the others first.
     #[serde(default = "defaults::groups")]
     #[schemars(with = "i32", range(min = 1, max = MAX_GROUPS))]
-    #[x_kube(validation = Rule::new("self >= oldSelf")
-        .message("groups cannot be lowered, because each group holds the only copy of its partitions"))]
     pub groups: u32,
 
     /// Moves partitions between groups to even out disk and CPU use. Disabled when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebalancing: Option<rebalancing::Rebalancing>,
+
+    /// Adapts the number of groups and the memory limit to the load. Disabled when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub autoscaling: Option<autoscaling::Autoscaling>,
 
     /// Number of voting replicas in each group: 1, 3, 5 or 7.
     #[serde(default = "defaults::replicas")]

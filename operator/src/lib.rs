@@ -1,6 +1,6 @@
 //! The Kubernetes operator: a library with a thin binary. `controller` reconciles FlowerClusters
 //! and FlowerBackups, with its pure decisions in `controller::{validate, plan, build}`, and
-//! `partitions` reconciles FlowerPartitions. `runtime` is the process around them.
+//! `partitions` reconciles FlowerPartitions and FlowerRestores. `runtime` is the process around them.
 #![forbid(unsafe_code)]
 
 pub mod admin;

@@ -1,7 +1,7 @@
 //! The FlowerPartition controller. Two watches fill a cache, and one worker per FlowerCluster
 //! compares that cluster's declared partitions with a single list from its nodes. At rest it
 //! therefore sends no request to the API server, however many partitions there are. The same list
-//! drives rebalancing.
+//! drives rebalancing, the autoscaling of groups and their removal.
 
 use std::{convert::Infallible, fmt::Debug, pin::pin, sync::Arc};
 
@@ -20,14 +20,18 @@ use crate::{
 };
 
 mod act;
+mod autoscale;
 mod cache;
 mod client;
 mod declared;
+mod drain;
 mod listing;
 mod objects;
 mod plan;
 mod rebalance;
+mod restores;
 mod retries;
+mod scaling;
 mod status;
 mod worker;
 
@@ -36,30 +40,41 @@ use cache::Cache;
 /// Objects per page of a list. Only one page of whole objects is in memory at a time.
 const PAGE_SIZE: u32 = 100;
 
-/// Runs the controller for one namespace, or for all. It may be dropped at any point, because
-/// every step can be repeated.
+/// Runs this controller and that of FlowerRestores for one namespace, or for all. It may be dropped
+/// at any point, because every step can be repeated.
 pub async fn run(ctx: Arc<Ctx>, namespace: Option<String>) -> Infallible {
     let namespace = namespace.as_deref();
-    loop {
-        wait_for_crd(&ctx, namespace).await;
-        serve(&ctx, namespace).await;
+    let tenants = async {
+        loop {
+            let features = "partitions, rebalancing or the scaling of groups";
+            wait_for_crd::<FlowerPartition>(&ctx, namespace, features).await;
+            serve(&ctx, namespace).await;
+        }
+    };
+    tokio::select! {
+        never = tenants => never,
+        never = restores::run(&ctx, namespace) => never,
     }
 }
 
-/// Returns once FlowerPartitions can be listed, and logs each distinct obstacle once.
-async fn wait_for_crd(ctx: &Ctx, namespace: Option<&str>) {
-    let api: Api<FlowerPartition> = scoped(ctx, namespace);
+/// Returns once a kind can be listed, and logs each distinct obstacle once.
+async fn wait_for_crd<K>(ctx: &Ctx, namespace: Option<&str>, features: &str)
+where
+    K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
+    K: Clone + DeserializeOwned + Debug,
+{
+    let (api, kind) = (scoped::<K>(ctx, namespace), K::kind(&()));
     let one = ListParams::default().limit(1);
     let mut logged = String::new();
     while let Err(error) = api.list_metadata(&one).await {
         let why = if is_missing(&error) {
-            "the FlowerPartition CRD is not installed; upgrade the chart flower-crds".to_owned()
+            format!("the {kind} CRD is not installed; upgrade the chart flower-crds")
         } else {
-            format!("FlowerPartitions cannot be listed: {error}")
+            format!("{kind}s cannot be listed: {error}")
         };
         if why != logged {
             tracing::warn!(
-                "{why}. Until then, clusters and backups are reconciled, but not partitions or rebalancing"
+                "{why}. Until then, clusters and backups are reconciled, but not {features}"
             );
             logged = why;
         }

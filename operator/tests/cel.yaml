@@ -53,8 +53,10 @@
 - { case: a reserved common label, spec: { commonLabels: { app.kubernetes.io/name: x } }, accepted: false }
 - { case: a reserved common annotation, spec: { commonAnnotations: { flowerdb.dev/x: "1" } }, accepted: false }
 - { case: more groups, old: {}, spec: { groups: 8 }, accepted: true }
-- { case: fewer groups, old: { groups: 3 }, spec: { groups: 2 }, accepted: false }
-- { case: groups removed from the spec, old: { groups: 2 }, spec: {}, accepted: false }
+- { case: fewer groups, old: { groups: 3 }, spec: { groups: 2 }, accepted: true }
+- { case: groups removed from the spec, old: { groups: 2 }, spec: {}, accepted: true }
+- { case: group bounds in order, spec: { rebalancing: {}, autoscaling: { groups: { min: 2, max: 2 } } }, accepted: true }
+- { case: group bounds out of order, spec: { rebalancing: {}, autoscaling: { groups: { min: 3, max: 2 } } }, accepted: false }
 - { case: generated TLS, spec: { tls: {} }, accepted: true }
 - { case: a TLS Secret with a slash, spec: { tls: { secretName: a/b } }, accepted: false }
 - case: a restore to a time and a revision

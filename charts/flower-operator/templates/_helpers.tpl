@@ -62,17 +62,17 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [flowerdb.dev]
   resources: [flowerclusters]
   verbs: [get, list, watch, patch]
-# Take on-demand backups.
+# Take on-demand backups, and restore single partitions.
 - apiGroups: [flowerdb.dev]
-  resources: [flowerbackups]
+  resources: [flowerbackups, flowerrestores]
   verbs: [list, watch]
 # Reconcile FlowerPartitions. Patch is for the finalizer.
 - apiGroups: [flowerdb.dev]
   resources: [flowerpartitions]
   verbs: [list, watch, patch]
-# Write the status of all three kinds.
+# Write the status of all four kinds.
 - apiGroups: [flowerdb.dev]
-  resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status]
+  resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status, flowerrestores/status]
   verbs: [update]
 # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
 # it, without its pods, when the claim template changes.

@@ -11,11 +11,11 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-{{ $role }}: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions, flowerrestores]
     verbs: [get, list, watch]
   {{- if ne $role "view" }}
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions, flowerrestores]
     verbs: [create, update, patch, delete, deletecollection]
   {{- end }}
 {{- end }}

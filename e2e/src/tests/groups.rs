@@ -37,10 +37,6 @@ async fn run(fixture: Fixture) -> Result<String> {
     let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
     let tenants = step("second group", grow(&flower)).await?;
     let load = load.finish().await?;
-    ensure!(
-        flower.change(json!({"groups": 1})).await.is_err(),
-        "the API server accepted fewer groups"
-    );
     fixture.delete("FlowerCluster", &flower.name).await?;
     step("garden", run_garden(&garden)).await?;
     Ok(format!(

@@ -164,3 +164,12 @@ async fn ended(cluster: &Cluster, point: &str) -> Result<()> {
     )
     .await
 }
+
+/// Kills the operator's pods wherever they are, and waits for their replacements.
+pub async fn kill(cluster: &Cluster) -> Result<()> {
+    let line = format!(
+        "-n {OPERATOR_NAMESPACE} delete pod -l app.kubernetes.io/component=operator --grace-period=1"
+    );
+    cluster.kubectl(&Vec::from_iter(line.split(' '))).await?;
+    rolled_out(cluster).await
+}

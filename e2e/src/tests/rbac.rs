@@ -38,6 +38,10 @@ async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     tenants::declare(&flower, "acme", json!({"deletionPolicy": "Delete"})).await?;
     tenants::reaches(&flower, "acme", "AsDesired").await?;
+    // Uses the permission to write the status of a FlowerRestore.
+    super::tenant_restore::declare(&flower, "oops", json!({"time": "2020-01-01T00:00:00Z"}))
+        .await?;
+    super::tenant_restore::reaches(&fixture, "oops", "Failed").await?;
     aggregated(cluster).await?;
     let account = account(cluster).await?;
     let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");

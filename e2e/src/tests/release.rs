@@ -66,7 +66,12 @@ async fn manifest(fixture: Fixture) -> Result<String> {
     let file = folder(&cluster.paths).join(MANIFEST).display().to_string();
     let applied = cluster.kubectl(&["apply", "-f", &file, "-oname"]).await?;
     // The CRDs stay installed, because removing them would delete the example cluster of `up`.
-    for crd in ["flowerclusters", "flowerbackups", "flowerpartitions"] {
+    for crd in [
+        "flowerclusters",
+        "flowerbackups",
+        "flowerpartitions",
+        "flowerrestores",
+    ] {
         let name = format!("customresourcedefinition.apiextensions.k8s.io/{crd}.flowerdb.dev");
         ensure!(applied.contains(&name), "{MANIFEST} lacks {name}");
     }

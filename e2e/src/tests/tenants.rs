@@ -9,10 +9,9 @@ use serde_json::{Value, json};
 use super::{
     Test,
     loaded::{Load, ledger},
-    operator_killed::rolled_out,
+    operator_killed,
 };
 use crate::cluster::{Fixture, condition};
-use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::Flower;
 use crate::progress::{step, wait_for};
 use crate::tenant;
@@ -88,12 +87,7 @@ async fn adopt_and_move(flower: &Flower, work: &Workload) -> Result<()> {
     ensure!(status["group"] == 0, "{status}");
     let spec = json!({"group": 1, "deletionPolicy": "Delete"});
     declare(flower, "acme", spec).await?;
-    let kill = format!(
-        "-n {OPERATOR_NAMESPACE} delete pod -l app.kubernetes.io/component=operator --grace-period=1"
-    );
-    let kill = Vec::from_iter(kill.split(' '));
-    fixture.cluster.kubectl(&kill).await?;
-    rolled_out(&fixture.cluster).await?;
+    operator_killed::kill(&fixture.cluster).await?;
     reaches(flower, "acme", "AsDesired").await?;
     work.wait_for_writes(LIMIT).await?;
     let get = format!(

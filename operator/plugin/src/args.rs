@@ -93,7 +93,7 @@ pub enum Command {
 
 #[derive(Args)]
 pub struct Plan {
-    /// A file or folder with FlowerClusters or FlowerPartitions; `-` reads standard input.
+    /// A file or folder with FlowerClusters, FlowerPartitions or FlowerRestores; `-` reads standard input.
     #[arg(short, long)]
     pub file: String,
     /// Plan a server-side apply.

@@ -55,7 +55,7 @@ pub async fn run(kubectl: &Kubectl, args: &Plan) -> Result<(String, ExitCode)> {
     }
     ensure!(
         !changes.is_empty(),
-        "{} has no FlowerCluster or FlowerPartition",
+        "{} has no FlowerCluster, FlowerPartition or FlowerRestore",
         args.file
     );
     let mut effects = changes.iter().flat_map(|change| &change.effects);
@@ -106,6 +106,9 @@ fn change(live: Option<&Value>, wanted: &Value) -> Result<Option<Change>> {
         }
         "FlowerPartition" => {
             preview::partition(from_value::<Option<_>>(old)?.as_ref(), &from_value(new)?)
+        }
+        "FlowerRestore" => {
+            preview::restore(from_value::<Option<_>>(old)?.as_ref(), &from_value(new)?)
         }
         _ => return Ok(None),
     };

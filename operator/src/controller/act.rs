@@ -1,7 +1,7 @@
 //! Executes the plan's step, and makes no decisions. A rejection or a missing response from a node
 //! is not a failure: the next reconciliation observes the result and plans again.
 
-use std::{sync::Arc, time::Instant};
+use std::sync::Arc;
 
 use flower_api::{
     admin::{
@@ -27,7 +27,7 @@ use super::{
 };
 use crate::{
     conditions::Reason,
-    context::{Ctx, PARTITIONS_REJECTED, RefusedBundle},
+    context::{Ctx, PARTITIONS_REJECTED},
     crd::{
         FlowerCluster,
         status::{ForkStatus, GroupStatus},
@@ -450,14 +450,7 @@ fn failed_unseen(stage: &Stage<'_>, step: &Step) -> Option<Acted> {
 }
 
 fn refuse_bundle(stage: &Stage<'_>, hash: &str, failed_at: Option<Revision>, why: String) -> Acted {
-    let refused = RefusedBundle {
-        hash: hash.to_owned(),
-        why: why.clone(),
-        failed_at,
-        at: Instant::now(),
-    };
-    let uid = stage.cluster.uid.clone();
-    stage.ctx.refused.lock().insert(uid, refused);
+    stage.ctx.refuse(&stage.cluster.uid, hash, failed_at, &why);
     Acted::BundleRefused(why)
 }
 

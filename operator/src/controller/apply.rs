@@ -96,7 +96,7 @@ pub async fn prune(
     Ok(writes)
 }
 
-async fn delete(
+pub(super) async fn delete(
     ctx: &Ctx,
     cluster: &ValidatedCluster,
     kind: Kind,

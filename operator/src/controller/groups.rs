@@ -3,18 +3,21 @@
 
 use std::collections::BTreeSet;
 
-use flower_api::report::{Lifecycle, Report};
+use flower_api::{
+    partitions::Partitioning,
+    report::{Lifecycle, Report},
+};
 use futures::{StreamExt, TryStreamExt, stream};
 
 use super::{
     build::{mounts, statefulset},
     observe::{
         self,
-        observed::{Observed, Topology},
+        observed::{AuthView, Observed, Topology},
         raft_view::RaftView,
     },
     origin::Survey,
-    plan::{self, Facts, Hold, Plan, Requeue, Step, expansion::Failures, spread},
+    plan::{self, Facts, Hold, Plan, Requeue, Step, expansion::Failures, hibernation, spread},
     references::Unresolved,
     validate::ValidatedCluster,
 };
@@ -57,6 +60,21 @@ impl Group {
             observed: &self.observed,
             template_hash: &self.template_hash,
         }
+    }
+
+    /// Whether the group's members cannot be judged or changed.
+    pub fn is_frozen(&self) -> bool {
+        plan::standstill(self.facts(), self.view.as_ref()).is_some()
+            || hibernation::is_active(&self.cluster, &self.observed)
+            || !matches!(self.observed.auth, AuthView::Present(_))
+    }
+
+    /// The leader's report on the group's partitions.
+    pub fn partitioning(&self) -> Option<&Partitioning> {
+        self.observed
+            .report(self.view.as_ref()?.leader_ordinal)?
+            .partitioning
+            .as_ref()
     }
 }
 

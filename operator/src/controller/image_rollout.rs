@@ -6,11 +6,9 @@ use flower_api::backup::Phase;
 use super::{
     backups,
     groups::Group,
-    observe::observed::AuthView,
     plan::{
-        self, Hold,
+        Hold,
         canary::{self, Check},
-        hibernation,
     },
     status,
 };
@@ -39,13 +37,13 @@ pub(super) async fn reconcile(
     };
     let mut rollout = old.rollout.clone().filter(|one| one.image == wanted);
     let waiting = match &mut rollout {
-        Some(rollout) if groups.iter().any(is_frozen) => {
+        Some(rollout) if groups.iter().any(Group::is_frozen) => {
             rollout.waiting_since = None;
             Some("the checks are suspended".to_owned())
         }
         Some(rollout) => advance(ctx, groups, rollout, policy).await,
         None => {
-            if !groups.iter().any(is_frozen) {
+            if !groups.iter().any(Group::is_frozen) {
                 let backup = object
                     .spec
                     .backup
@@ -92,13 +90,6 @@ pub(super) fn is_backing_up(object: &FlowerCluster) -> bool {
 
 pub(super) fn current(object: &FlowerCluster) -> Option<&RolloutStatus> {
     object.status.as_ref()?.rollout.as_ref()
-}
-
-/// Whether the group's members cannot be judged or changed.
-fn is_frozen(group: &Group) -> bool {
-    plan::standstill(group.facts(), group.view.as_ref()).is_some()
-        || hibernation::is_active(&group.cluster, &group.observed)
-        || !matches!(group.observed.auth, AuthView::Present(_))
 }
 
 fn facts(groups: &[Group]) -> Vec<canary::Group<'_>> {

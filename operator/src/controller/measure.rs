@@ -69,6 +69,11 @@ impl Metrics {
                 inputs.view.map(|view| whole(view.voters().len())),
             );
         }
+        for removed in all.len() as u32..flower_api::partitions::MAX_GROUPS {
+            let labels = [labels[0], labels[1], &removed.to_string()];
+            set(&self.group_margin, &labels, None);
+            set(&self.group_voters, &labels, None);
+        }
         set(&self.margin, &labels, all.iter().filter_map(margin).min());
         let views = || all.iter().filter_map(|one| one.view);
         let reports = || all.iter().flat_map(|one| one.observed.reports());

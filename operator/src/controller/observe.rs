@@ -15,7 +15,9 @@ use std::{
 use flower_api::{
     admin::{AdminApi, Endpoint},
     limits::CONFIG_MAP_BUNDLE_BYTES,
-    ports, wire,
+    ports,
+    transport::AdminTransport,
+    wire,
 };
 use futures::future::join_all;
 use k8s_openapi::{
@@ -287,14 +289,29 @@ fn connect(
     let AuthView::Present(tokens) = &observed.auth else {
         return None;
     };
-    let Some(pki) = &observed.pki else {
-        return Some(ctx.connect.connect(tokens));
+    Some(match trust(cluster, observed) {
+        Some(trust) => ctx.connect.connect_tls(tokens, trust),
+        None => ctx.connect.connect(tokens),
+    })
+}
+
+/// Like [`connect`], for the routes that [`AdminApi`] lacks.
+pub(super) fn transport(
+    ctx: &Ctx,
+    cluster: &ValidatedCluster,
+    observed: &Observed,
+) -> Option<Arc<dyn AdminTransport>> {
+    let AuthView::Present(tokens) = &observed.auth else {
+        return None;
     };
-    let trust = Trust {
-        ca_bundle: pki.identity.ca_bundle.clone(),
+    ctx.connect.transport(tokens, trust(cluster, observed))
+}
+
+fn trust(cluster: &ValidatedCluster, observed: &Observed) -> Option<Trust> {
+    Some(Trust {
+        ca_bundle: observed.pki.as_ref()?.identity.ca_bundle.clone(),
         server_name: cluster.name.server_name(&cluster.namespace),
-    };
-    Some(ctx.connect.connect_tls(tokens, trust))
+    })
 }
 
 /// An admin client and the endpoint of one pod.

@@ -1,22 +1,24 @@
 //! One reconciliation. This is the only module that calls the phases, which are implemented
 //! elsewhere.
 
+use std::collections::BTreeSet;
+
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
 
 use super::{
     act::Acted,
-    admission, apply,
+    admission, app_rollout, apply,
     build::{self, mounts::BACKUP_VARIABLE},
     classes,
     converge::{self, Outcome, objection},
     cordons, deletion, expansions, expose,
     groups::{self, Checks, Group},
-    image_rollout,
+    image_rollout, memory_scaling,
     observe::{self, observed::Observed},
     origin,
-    plan::{Plan, Requeue, Step, canary},
-    references,
+    plan::{Hold, Plan, Requeue, Step, canary},
+    references, removal,
     report::{save, summarize, tell},
     status::{self, refused},
     tls,
@@ -62,18 +64,28 @@ impl End {
 /// # Errors
 /// If a Kubernetes API request fails, or a node sends an invalid response.
 pub async fn run(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
-    reconcile(ctx, cached, Mode::Act).await
+    // Boxed, because unoptimized callers would each copy this large future on their stack.
+    Box::pin(reconcile(ctx, cached, Mode::Act)).await
 }
 
 /// Like [`run`], but ends with [`End::Stepped`] before it would tell a node to do anything.
 pub(super) async fn check(ctx: &Ctx, cached: &ObjectMeta) -> Result<End, Error> {
-    reconcile(ctx, cached, Mode::Check).await
+    Box::pin(reconcile(ctx, cached, Mode::Check)).await
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mode {
+pub(super) enum Mode {
     Act,
+    /// Tells no node to do anything.
     Check,
+}
+
+/// The result of a phase that spans all groups and precedes the planning.
+pub(super) enum Next {
+    /// Continue, with this hold.
+    Go(Option<Hold>),
+    /// Start over, because the status has changed or, in [`Mode::Check`], there is work to do.
+    Again,
 }
 
 async fn reconcile(ctx: &Ctx, cached: &ObjectMeta, mode: Mode) -> Result<End, Error> {
@@ -105,7 +117,7 @@ async fn reconcile(ctx: &Ctx, cached: &ObjectMeta, mode: Mode) -> Result<End, Er
     for group in &mut groups {
         group.cluster.image.clone_from(&image);
     }
-    converge_all(ctx, object, &old, groups, mode).await
+    Box::pin(converge_all(ctx, object, &old, groups, mode)).await
 }
 
 /// Whether the namespace is being deleted. The cluster's metrics are removed then, so that the loss
@@ -125,17 +137,10 @@ async fn is_ending(ctx: &Ctx, groups: &[Group]) -> Result<bool, Error> {
 }
 
 fn validate_live(groups: &[Group]) -> Result<(), Refusal> {
-    groups.iter().try_for_each(
-        |Group {
-             cluster, observed, ..
-         }| {
-            validate::keeps_groups(
-                cluster.groups,
-                observed.topology.registered.as_ref().map_or(0, Vec::len),
-            )?;
-            validate::validate_against(cluster, observed.statefulset.as_ref())
-        },
-    )
+    let mut groups = groups.iter();
+    groups.try_for_each(|one| {
+        validate::validate_against(&one.cluster, one.observed.statefulset.as_ref())
+    })
 }
 
 /// Adds the operator's settings, and the observations that depend on the final pod template.
@@ -155,6 +160,39 @@ async fn complete(ctx: &Ctx, group: &mut Group) -> Result<(), Error> {
     Ok(())
 }
 
+/// Makes the pod templates final and fills in [`Checks`]. Returns the holds of TLS and of backups.
+async fn prepare(
+    ctx: &Ctx,
+    object: &FlowerCluster,
+    groups: &mut [Group],
+    cordoned: &BTreeSet<String>,
+) -> Result<[Option<Hold>; 2], Error> {
+    let tls = tls::reconcile(ctx, object, groups).await?;
+    let survey = origin::survey(ctx, groups).await;
+    let backup = groups::postponed(groups, BACKUP_VARIABLE, "backup")
+        .filter(|_| object.spec.backup.is_some());
+    for group in groups.iter_mut() {
+        group.cluster.backup.take_if(|_| backup.is_some());
+        complete(ctx, group).await?;
+    }
+    let unresolved = references::check(ctx, groups).await?;
+    let addresses_needed = groups::addresses_needed(groups);
+    let tls_problem = tls
+        .as_ref()
+        .filter(|hold| hold.reason == Reason::TlsSecretInvalid);
+    for group in groups.iter_mut() {
+        group.checks = Some(Checks {
+            unresolved: unresolved.clone(),
+            tls_problem: tls_problem.map(|hold| hold.message.clone()),
+            survey: survey.clone(),
+            addresses_needed,
+            cordoned: cordoned.clone(),
+            failed_expansions: expansions::failures(ctx, group).await?,
+        });
+    }
+    Ok([tls, backup])
+}
+
 /// Plans, applies, takes at most one step in each group, and writes the status once.
 async fn converge_all(
     ctx: &Ctx,
@@ -166,31 +204,19 @@ async fn converge_all(
     if mode == Mode::Check && image_rollout::is_backing_up(&object) {
         return Ok(End::Stepped);
     }
+    let Next::Go(shrinking) = removal::reconcile(ctx, &mut object, &mut groups, mode).await? else {
+        return Ok(End::Stepped);
+    };
+    if let Next::Again = memory_scaling::reconcile(ctx, &mut object, &groups).await? {
+        return Ok(End::Stepped);
+    }
+    let Next::Go(canary) = app_rollout::reconcile(ctx, &mut object, &mut groups, mode).await?
+    else {
+        return Ok(End::Stepped);
+    };
     let rollout = image_rollout::reconcile(ctx, &mut object, &mut groups).await?;
-    let tls = tls::reconcile(ctx, &object, &mut groups).await?;
-    let survey = origin::survey(ctx, &mut groups).await;
-    let backup = groups::postponed(&groups, BACKUP_VARIABLE, "backup")
-        .filter(|_| object.spec.backup.is_some());
-    for group in &mut groups {
-        group.cluster.backup.take_if(|_| backup.is_some());
-        complete(ctx, group).await?;
-    }
-    let unresolved = references::check(ctx, &groups).await?;
-    let addresses_needed = groups::addresses_needed(&groups);
     let cordoned = cordons::read(ctx, &groups).await;
-    let tls_problem = tls
-        .as_ref()
-        .filter(|hold| hold.reason == Reason::TlsSecretInvalid);
-    for group in &mut groups {
-        group.checks = Some(Checks {
-            unresolved: unresolved.clone(),
-            tls_problem: tls_problem.map(|hold| hold.message.clone()),
-            survey: survey.clone(),
-            addresses_needed,
-            cordoned: cordoned.clone(),
-            failed_expansions: expansions::failures(ctx, group).await?,
-        });
-    }
+    let [tls, backup] = prepare(ctx, &object, &mut groups, &cordoned).await?;
     let mut plans = groups::plan_all(&mut groups, &cordoned);
     if let Some(rollout) = image_rollout::current(&object) {
         for (group, plan) in groups.iter().zip(&mut plans) {
@@ -204,7 +230,11 @@ async fn converge_all(
         true => expose::reconcile(ctx, &mut object, &groups[0].cluster).await?,
         false => None,
     };
-    if let Some(hold) = rollout {
+    if let Some(canary) = &canary {
+        // The planner reports a deployment that waits for its canaries as merely deferred.
+        plans[0].hold.take_if(|hold| hold.message == canary.message);
+    }
+    for hold in [rollout, shrinking, canary].into_iter().flatten() {
         plans
             .iter_mut()
             .for_each(|plan| plan.prefer_unexpected(hold.clone()));

@@ -17,6 +17,7 @@ use super::{
 };
 use crate::{conditions::Reason, names::Ordinal};
 
+pub(super) mod app_canary;
 pub mod bootstrap;
 pub(super) mod canary;
 mod catch_up;
@@ -28,6 +29,7 @@ pub(crate) mod hibernation;
 pub mod membership;
 pub(super) mod origin;
 pub mod recovery;
+pub(super) mod removal;
 mod replacement;
 pub(super) mod resize;
 pub(crate) mod restore;

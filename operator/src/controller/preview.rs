@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     amount::Amount,
+    crd::restore::FlowerRestore,
     crd::{
         FlowerCluster, WhenDeleted,
         partition::{DeletionPolicy, FlowerPartition},
@@ -85,6 +86,12 @@ pub fn cluster(live: Option<&FlowerCluster>, wanted: &FlowerCluster) -> Vec<Effe
         (Some(Ok(old)), Ok(new)) => {
             pods(&old, &new, &mut effects);
             members(&old, &new, &mut effects);
+            groups(
+                live.map_or(0, FlowerCluster::wanted_groups),
+                wanted,
+                &new,
+                &mut effects,
+            );
             volumes(&old, &new, &mut effects);
             protection(&old, &new, &mut effects);
         }
@@ -95,6 +102,20 @@ pub fn cluster(live: Option<&FlowerCluster>, wanted: &FlowerCluster) -> Vec<Effe
     }
     if wanted.spec.rebalancing.is_some() && live.is_some_and(|one| one.spec.rebalancing.is_none()) {
         effects.add(Move, "rebalancing may move partitions that name no group");
+    }
+    if wanted.spec.autoscaling != live.and_then(|one| one.spec.autoscaling.clone()) {
+        if wanted.group_scaling().is_some() {
+            effects.add(
+                Move,
+                "autoscaling may add groups, and empty and remove them",
+            );
+        }
+        if wanted.memory_scaling().is_some() {
+            effects.add(
+                Restart,
+                "autoscaling may change the memory limit; lowering it restarts the pods",
+            );
+        }
     }
     if wanted.spec.paused {
         effects.add(
@@ -152,12 +173,31 @@ fn members(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effects
             effects.add(DataAtRisk, ONE_COPY);
         }
     }
-    if new.groups > old.groups {
-        let pods = (new.groups - old.groups) * new.replicas;
-        effects.add(
-            Info,
-            format!("creates {pods} pods for new groups, which cannot be removed again"),
+}
+
+fn groups(before: u32, wanted: &FlowerCluster, new: &ValidatedCluster, effects: &mut Effects) {
+    let bounds = wanted
+        .group_scaling()
+        .map_or((1, u32::MAX), |policy| (policy.min, policy.max));
+    let after = wanted.wanted_groups().max(bounds.0).min(bounds.1);
+    let pods = before.abs_diff(after) * new.replicas;
+    if after > before {
+        effects.add(Info, format!("creates {pods} pods for new groups"));
+    } else if after < before {
+        let surplus = wanted
+            .status
+            .iter()
+            .flat_map(|status| &status.groups)
+            .skip(after as usize);
+        let partitions: i32 = surplus.map(|group| group.partitions).sum();
+        let claims = match new.when_deleted {
+            WhenDeleted::Retain => "keeps",
+            WhenDeleted::Delete => "deletes",
+        };
+        let message = format!(
+            "moves {partitions} partitions to the first {after} groups if they fit, then removes {pods} pods and {claims} their emptied volumes"
         );
+        effects.add(Move, message);
     }
 }
 
@@ -259,6 +299,39 @@ pub fn partition(live: Option<&FlowerPartition>, wanted: &FlowerPartition) -> Ve
         effects.add(
             DataAtRisk,
             "deleting the FlowerPartition will delete its data",
+        );
+    }
+    effects.sorted()
+}
+
+/// The consequences of changing a FlowerRestore from `live` to `wanted`.
+pub fn restore(live: Option<&FlowerRestore>, wanted: &FlowerRestore) -> Vec<Effect> {
+    let (spec, mut effects) = (&wanted.spec, Effects::default());
+    let (name, old) = (
+        &spec.partition_name,
+        live.map(|one| one.spec.clone()).unwrap_or_default(),
+    );
+    let replaces = match (spec.undo, live) {
+        (true, _) if !old.undo => Some(format!(
+            "drops the writes to partition '{name}' since the restore"
+        )),
+        (false, None) => Some(format!(
+            "rolls partition '{name}' back to {}, unless this restore has run before",
+            spec.time
+        )),
+        _ => None,
+    };
+    if let Some(message) = replaces {
+        effects.add(DataAtRisk, message);
+        effects.add(
+            Disruption,
+            "pauses the partition while its data is exchanged",
+        );
+    }
+    if spec.discard_undo && !old.discard_undo {
+        effects.add(
+            DataAtRisk,
+            "deletes the replaced data, so the restore cannot be undone",
         );
     }
     effects.sorted()

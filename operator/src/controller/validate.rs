@@ -29,6 +29,7 @@ use crate::{
     names::ClusterName,
 };
 
+mod autoscaling;
 pub mod backup;
 pub mod capacity;
 mod memory;
@@ -54,7 +55,7 @@ pub struct ValidatedCluster {
     pub created: Option<Time>,
     /// The group to build and plan for.
     pub group: GroupId,
-    /// Number of groups.
+    /// Number of groups, including those that are being emptied for their removal.
     pub groups: u32,
     /// Desired number of voters.
     pub replicas: u32,
@@ -191,8 +192,9 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
     let spec = &object.spec;
     let name =
         ClusterName::new(&object.name_any()).or_else(|why| refuse(Reason::NameInvalid, why))?;
-    let (resources, limit) = memory::resources(&spec.resources)?;
+    let (resources, limit) = memory::resources(&autoscaling::resources(object))?;
     let cache = memory::cache_policy(&spec.cache)?;
+    autoscaling::check(object, cache)?;
     let memory = match memory_plan(limit, cache, &spec.pod) {
         Ok(plan) => plan,
         Err(cannot) => return refuse(Reason::MemoryTooSmall, cannot.to_string()),
@@ -292,27 +294,13 @@ fn groups(object: &FlowerCluster) -> Result<u32, Refusal> {
             format!("spec.groups is {groups}; it must be from 1 to {MAX_GROUPS}"),
         );
     }
-    keeps_groups(
-        groups,
-        object
-            .status
-            .as_ref()
-            .map_or(0, |status| status.groups.len()),
-    )?;
-    Ok(groups)
-}
-
-/// Rejects a spec with fewer groups than the cluster already has.
-pub(super) fn keeps_groups(wanted: u32, existing: usize) -> Result<(), Refusal> {
-    if existing > wanted as usize {
-        return refuse(
-            Reason::GroupsInvalid,
-            format!(
-                "spec.groups is {wanted}, but the cluster has {existing} groups and none can be removed; set it to at least {existing}"
-            ),
-        );
-    }
-    Ok(())
+    let Some(status) = &object.status else {
+        return Ok(groups);
+    };
+    // A number is used again only after the objects of its removed group are gone.
+    let removed = status.scaling.removed_groups.iter().map(|group| group.0);
+    let wanted = removed.fold(object.wanted_groups(), u32::min);
+    Ok(wanted.max(status.groups.len() as u32).clamp(1, MAX_GROUPS))
 }
 
 /// Runs the checks that depend on live objects.

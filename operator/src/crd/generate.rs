@@ -6,7 +6,9 @@
 use kube::CustomResourceExt;
 use serde_json::{Value, json};
 
-use super::{FlowerCluster, backup::FlowerBackup, partition::FlowerPartition};
+use super::{
+    FlowerCluster, backup::FlowerBackup, partition::FlowerPartition, restore::FlowerRestore,
+};
 
 /// The post-processed FlowerCluster CRD.
 pub fn flower_clusters() -> Value {
@@ -40,8 +42,14 @@ pub fn flower_clusters() -> Value {
 fn documents(edit: impl Fn(&mut Value)) -> Result<String, serde_yaml_ng::Error> {
     let backups = serde_json::to_value(FlowerBackup::crd()).expect("a CRD is JSON");
     let partitions = serde_json::to_value(FlowerPartition::crd()).expect("a CRD is JSON");
+    let restores = serde_json::to_value(FlowerRestore::crd()).expect("a CRD is JSON");
     let mut texts = Vec::new();
-    for mut crd in [flower_clusters(), clean(backups), clean(partitions)] {
+    for mut crd in [
+        flower_clusters(),
+        clean(backups),
+        clean(partitions),
+        clean(restores),
+    ] {
         edit(&mut crd);
         texts.push(serde_yaml_ng::to_string(&crd)?);
     }

@@ -1,6 +1,6 @@
 //! Spec and status fields for rollouts that are checked and rolled back.
 
-use flower_api::ids::GroupId;
+use flower_api::{ids::GroupId, partitions::MAX_CANARIES};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,6 +13,89 @@ pub struct Rollout {
     /// if a check fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<ImagePolicy>,
+    /// Tries a new bundle in some partitions first, and returns them to the previous one if their
+    /// error rate rises.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app: Option<AppPolicy>,
+}
+
+/// The policy for a new bundle in `spec.app`.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AppPolicy {
+    /// The canaries: 1 to 32 named partitions.
+    #[schemars(
+        length(min = 1, max = MAX_CANARIES),
+        inner(length(max = 63), regex(pattern = "^[a-z0-9][-_a-z0-9]*$")),
+        extend("x-kubernetes-list-type" = "set")
+    )]
+    pub partitions: Vec<String>,
+    /// How long they must run the bundle, from 120 to 604800.
+    #[serde(default = "AppPolicy::default_duration")]
+    #[schemars(range(min = 120, max = 604_800))]
+    pub duration_seconds: i32,
+    /// The percentage points by which a canary's error rate may rise.
+    #[serde(default = "AppPolicy::default_increase")]
+    #[schemars(range(min = 0, max = 100))]
+    pub max_error_increase_percent: i32,
+    /// The calls that the canaries together must have had in the last minute for the bundle to pass.
+    #[serde(default = "AppPolicy::default_calls")]
+    #[schemars(range(min = 0))]
+    pub min_calls_per_minute: i32,
+}
+
+impl AppPolicy {
+    fn default_duration() -> i32 {
+        300
+    }
+    fn default_increase() -> i32 {
+        5
+    }
+    fn default_calls() -> i32 {
+        10
+    }
+}
+
+/// The stage of an application rollout.
+#[derive(Serialize, Deserialize, Debug, Clone, Copy, PartialEq, Eq, JsonSchema)]
+pub enum AppPhase {
+    /// The canaries get the bundle and are watched.
+    Canary,
+    /// All partitions get the bundle.
+    Passed,
+    /// The bundle failed, and the canaries return to the previous one.
+    RolledBack,
+    /// The bundle is no longer wanted. The next is tried once the error rates have settled.
+    Stopped,
+}
+
+/// An application rollout that has not completed.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AppRolloutStatus {
+    /// Its stage.
+    pub phase: AppPhase,
+    /// SHA-256 of the bundle.
+    pub hash: String,
+    /// The canaries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partitions: Vec<CanaryStatus>,
+    /// Since when all canaries have run the bundle, or when they stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<Time>,
+    /// Why the bundle was rolled back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
+}
+
+/// One canary.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CanaryStatus {
+    /// The partition.
+    pub name: String,
+    /// Its errors per 1,000 calls in the minute before it got the bundle.
+    pub baseline_errors_per_thousand: i32,
 }
 
 /// The policy for a new image.

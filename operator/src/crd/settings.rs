@@ -290,7 +290,7 @@ pub enum WhenDeleted {
 #[serde(rename_all = "camelCase")]
 pub struct VolumeClaims {
     /// Whether the claims and the generated Secret are kept or deleted when the FlowerCluster is
-    /// deleted.
+    /// deleted. It also applies to the claims of a removed group.
     #[serde(default)]
     pub when_deleted: WhenDeleted,
 }

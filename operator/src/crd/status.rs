@@ -8,9 +8,10 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
+    autoscaling::ScalingStatus,
     backup::{ArchiveStatus, RecoverableWindow, RestoreStatus},
     expose::Route,
-    rollout::RolloutStatus,
+    rollout::{AppRolloutStatus, RolloutStatus},
     security::TlsStatus,
 };
 
@@ -36,6 +37,12 @@ pub struct FlowerClusterStatus {
     /// The image rollout under `spec.rollout.image`, until it completes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollout: Option<RolloutStatus>,
+    /// The application rollout under `spec.rollout.app`, until it completes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_rollout: Option<AppRolloutStatus>,
+    /// The decisions of `spec.autoscaling`, and the removal of groups.
+    #[serde(default, skip_serializing_if = "ScalingStatus::is_empty")]
+    pub scaling: ScalingStatus,
     /// Number of pods in all groups.
     #[serde(default)]
     pub replicas: i32,

@@ -45,15 +45,17 @@ impl Actor<'_> {
     }
 
     /// Publishes the reason first, so that no move lacks one.
-    pub async fn rebalance(self, step: &Rebalance) {
+    pub async fn shift(self, reason: Reason, step: &Rebalance) -> Result<(), AdminError> {
         let (name, to) = (&step.partition, step.to);
-        self.inform(Reason::Rebalancing, &step.note).await;
-        if let Err(error) = self.client.relocate(name, to).await
+        self.inform(reason, &step.note).await;
+        let result = self.client.relocate(name, to).await;
+        if let Err(error) = &result
             && error.code() != Some(code::MOVING)
         {
             let note = format!("moving partition '{name}' to group {to} failed: {error}");
             self.warn(Reason::MoveFailed, &note).await;
         }
+        result.map(drop)
     }
 
     async fn create(

@@ -97,7 +97,7 @@ impl Client {
         self.post(path::DELETE, Delete { name, confirm }).await
     }
 
-    async fn post<T: DeserializeOwned>(
+    pub async fn post<T: DeserializeOwned>(
         &self,
         path: &'static str,
         call: impl Serialize,

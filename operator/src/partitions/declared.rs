@@ -13,6 +13,7 @@ use crate::{
     conditions::{self, Type},
     crd::{
         FlowerCluster,
+        autoscaling::GroupScaling,
         partition::{FlowerPartition, FlowerPartitionSpec, FlowerPartitionStatus},
         rebalancing::Rebalancing,
     },
@@ -45,7 +46,7 @@ pub(super) struct Cluster {
     pub uid: String,
     pub id: Option<ClusterId>,
     pub auth_secret: String,
-    /// `spec.groups`.
+    /// The number of groups that it should end up with.
     pub groups: u32,
     /// The groups below this number accept partitions.
     pub registered: u32,
@@ -59,11 +60,17 @@ pub(super) struct Cluster {
     /// Capacity of the smallest volume.
     pub volume_bytes: Option<u64>,
     pub rebalancing: Option<Rebalancing>,
+    pub autoscaling: Option<GroupScaling>,
+    /// `status.scaling.groups`.
+    pub chosen_groups: Option<u32>,
+    /// `status.scaling.blocked`.
+    pub blocked: Option<String>,
 }
 
 impl Cluster {
     /// `None` if the object is being deleted or has an invalid name.
     pub fn of(object: FlowerCluster) -> Option<Self> {
+        let (groups, autoscaling) = (object.wanted_groups(), object.group_scaling().cloned());
         let (metadata, spec) = (object.metadata, object.spec);
         if metadata.deletion_timestamp.is_some() {
             return None;
@@ -75,7 +82,7 @@ impl Cluster {
         Some(Self {
             uid: metadata.uid?,
             auth_secret: spec.auth.secret_name.unwrap_or_else(|| name.auth_secret()),
-            groups: spec.groups,
+            groups,
             registered: registered.count().max(1) as u32,
             running: formed && status.ready_replicas > 0,
             hibernated: spec.hibernated,
@@ -83,10 +90,18 @@ impl Cluster {
             stale: conditions::is_true(&status.conditions, Type::StaleSpec),
             ready: conditions::is_true(&status.conditions, Type::Ready),
             volume_bytes: status.storage.and_then(|size| Amount(size).bytes()),
-            rebalancing: spec.rebalancing.filter(|_| spec.groups > 1),
+            rebalancing: spec.rebalancing.filter(|_| groups > 1),
+            autoscaling,
+            chosen_groups: status.scaling.groups,
+            blocked: status.scaling.blocked,
             id: status.cluster_id,
             name,
         })
+    }
+
+    /// Whether it has more registered groups than it should.
+    pub fn is_shrinking(&self) -> bool {
+        self.registered > self.groups
     }
 
     /// Whether the operator may change its partitions.

@@ -15,8 +15,10 @@ use tokio::sync::Semaphore;
 use super::declared::{Cluster, FINALIZER, Key, Tenant};
 use crate::{
     context::Ctx,
+    controller::status,
     crd::{
         FlowerCluster, FlowerClusterSpec,
+        autoscaling::ScalingStatus,
         partition::{FlowerPartition, FlowerPartitionStatus},
     },
     error::Error,
@@ -84,6 +86,22 @@ impl Objects {
         let object = self.api::<FlowerCluster>().get_opt(name).await;
         let object = object.map_err(Error::kube("reading", format!("FlowerCluster {name}")))?;
         Ok(object.and_then(Cluster::of))
+    }
+
+    /// Changes `status.scaling` of the FlowerCluster. Returns false if `cached` turns out to be outdated.
+    pub async fn update_scaling(
+        &self,
+        cached: &Cluster,
+        change: impl FnOnce(&mut ScalingStatus),
+    ) -> Result<bool, Error> {
+        let name = &self.key.name;
+        let object = self.api::<FlowerCluster>().get(name).await;
+        let mut object = object.map_err(Error::kube("reading", format!("FlowerCluster {name}")))?;
+        if Cluster::of(object.clone()).as_ref() != Some(cached) {
+            return Ok(false);
+        }
+        change(&mut object.status.get_or_insert_default().scaling);
+        status::write(&self.ctx, &object).await.map(|_| true)
     }
 
     /// Reads the FlowerPartitions that declare a partition from the API server instead of the cache.

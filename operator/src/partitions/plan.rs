@@ -171,7 +171,7 @@ impl<'a> Planner<'a> {
             && group.0 >= cluster.groups
         {
             let message = format!(
-                "FlowerCluster {} has no group {group}; lower spec.group, or raise the cluster's spec.groups",
+                "FlowerCluster {} has no group {group}; lower spec.group, or give the cluster more groups",
                 cluster.name
             );
             return Err(Stalled(Reason::UnknownGroup, message));
@@ -204,7 +204,7 @@ impl<'a> Planner<'a> {
         match tenant.spec.group {
             Some(_) if found.moving => Step::Report(Reconciling(
                 Reason::Moving,
-                format!("the partition is being moved out of group {from}"),
+                format!("the partition is being moved out of group {from}, or restored"),
             )),
             Some(to) if to != from => match self.unusable(to, listing) {
                 Some(why) => Step::Report(why),
@@ -270,7 +270,7 @@ pub(super) fn unavailable(name: &str, why: &str) -> Progress {
 }
 
 /// Why a cluster accepts no changes.
-fn suspended(cluster: &Cluster) -> Progress {
+pub(super) fn suspended(cluster: &Cluster) -> Progress {
     let (reason, why) = if cluster.hibernated {
         (
             Reason::Hibernated,

@@ -14,15 +14,16 @@ use super::{declared::Declared, listing::Listing};
 use crate::controller::status::footprint::short;
 
 mod choice;
-mod window;
+pub(super) mod window;
 
+pub(super) use choice::MOST_VOLUME_SHARE;
 use choice::{Bounds, Choice, DISK, Item};
 
 /// How long a partition stays after a move or an attempt, so that none follows a daily cycle of
 /// load, and one that cannot be moved does not block the others.
 const STAY: Duration = Duration::from_secs(24 * 3_600);
 
-/// A move that evens out the groups.
+/// A move that the operator has chosen.
 pub(super) struct Rebalance {
     pub partition: String,
     pub to: GroupId,
@@ -72,6 +73,7 @@ impl Rebalancer {
         }
         let mut window = spec.window.iter();
         let allowed = cluster.ready
+            && !cluster.is_shrinking()
             && cluster.accepts_changes()
             && now - self.disturbed >= cooldown
             && window.all(|window| window::is_open(window, time));

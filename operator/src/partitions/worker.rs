@@ -11,6 +11,7 @@ use tracing::Instrument;
 
 use super::{
     act::Actor,
+    autoscale::Autoscaler,
     client::Client,
     declared::{Cluster, Declared, Tenant},
     listing::Listing,
@@ -18,9 +19,13 @@ use super::{
     plan::{self, Action, Planner, Step},
     rebalance::Rebalancer,
     retries::Retries,
-    status,
+    scaling, status,
 };
-use crate::{conditions::kstatus::Progress, crd::partition::FlowerPartitionStatus, error::Error};
+use crate::{
+    conditions::{Reason, kstatus::Progress},
+    crd::partition::FlowerPartitionStatus,
+    error::Error,
+};
 
 /// The shortest pause between reconciliations, in which changes accumulate.
 const DEBOUNCE: Duration = Duration::from_millis(200);
@@ -67,6 +72,7 @@ struct Worker {
     retries: Retries,
     /// Present while rebalancing is enabled.
     rebalancer: Option<Rebalancer>,
+    autoscaler: Autoscaler,
 }
 
 /// Reconciles after each change, and at intervals to notice changes on the nodes.
@@ -78,6 +84,7 @@ pub(super) async fn run(objects: Objects, mut changes: watch::Receiver<Declared>
         outage_since: None,
         retries: Retries::default(),
         rebalancer: None,
+        autoscaler: Autoscaler::default(),
     };
     let mut pause = DEBOUNCE;
     loop {
@@ -116,7 +123,9 @@ impl Worker {
         let cluster = declared.cluster.as_ref();
         let rebalances = cluster.is_some_and(|cluster| cluster.rebalancing.is_some());
         self.rebalancer.take_if(|_| !rebalances);
-        if declared.tenants.is_empty() && !rebalances {
+        let scales = cluster.is_some_and(|one| one.autoscaling.is_some() || one.is_shrinking());
+        if declared.tenants.is_empty() && !rebalances && !scales {
+            self.autoscaler = Autoscaler::default();
             return Pace::Settled;
         }
         let listing = self.observe(cluster).await;
@@ -131,6 +140,11 @@ impl Worker {
         let mut tasks = agenda.tasks.iter();
         let moves = tasks.any(|(_, task)| matches!(task, Task::Act(Action::Move { .. })));
         let pace = self.execute(cluster, agenda).await;
+        let scaled = self.scale(declared, listing.as_ref().ok(), moves).await;
+        let pace = pace.min(scaled.unwrap_or_else(|error| {
+            log_failure(&self.objects, &error);
+            Pace::Waiting
+        }));
         match &listing {
             Ok(listing) if rebalances => self.rebalance(declared, listing, moves).await,
             _ => {
@@ -144,6 +158,40 @@ impl Worker {
             self.client = None;
         }
         pace
+    }
+
+    /// Changes the wanted number of groups, or moves partitions out of surplus ones.
+    async fn scale(
+        &mut self,
+        declared: &Declared,
+        listing: Option<&Listing>,
+        moves: bool,
+    ) -> Result<Pace, Error> {
+        let objects = &self.objects;
+        let decision = self
+            .autoscaler
+            .next(declared, listing, Instant::now(), (objects.ctx.now)());
+        let Some(cluster) = &declared.cluster else {
+            return Ok(Pace::Settled);
+        };
+        if let Some(decision) = decision {
+            return scaling::apply(objects, cluster, decision)
+                .await
+                .map(|()| Pace::Waiting);
+        }
+        if !cluster.is_shrinking() || !cluster.accepts_changes() {
+            return Ok(Pace::Settled);
+        }
+        let Some((listing, client)) = listing.zip(self.client.as_ref()).filter(|_| !moves) else {
+            return Ok(Pace::Waiting);
+        };
+        let actor = Actor {
+            objects,
+            cluster,
+            client,
+        };
+        let moved = scaling::drain(actor, declared, listing).await?;
+        Ok(if moved { Pace::Stepped } else { Pace::Waiting })
     }
 
     /// `moves` says that a FlowerPartition has caused a move since the list was made.
@@ -161,7 +209,8 @@ impl Worker {
                 cluster,
                 client,
             };
-            actor.rebalance(&step).await;
+            // A failure has had its event, and the partition makes way for another.
+            let _ = actor.shift(Reason::Rebalancing, &step).await;
             rebalancer.disturb(Instant::now());
         }
     }

@@ -186,6 +186,7 @@ async fn the_role_allows_the_operators_requests_and_little_more() {
     super::backup::request(&world, "manual").await;
     let fleet = Fleet::start(world).await;
     fleet.declare("acme", json!({ "deletionPolicy": "Delete" }));
+    super::restores::declare(&fleet, json!({}));
     tenants::wait(3).await;
     fleet.delete("acme");
     tenants::wait(3).await;

@@ -92,22 +92,6 @@ async fn a_new_group_waits_for_an_upgrade() {
 }
 
 #[tokio::test]
-async fn shrinking_is_refused_even_without_the_status() {
-    let mut world = with_groups(2, json!({})).await;
-    world.edit(|spec| spec["groups"] = json!(1));
-    for _ in 0..2 {
-        world.run(3).await;
-        assert!(
-            world
-                .condition("Accepted")
-                .starts_with("False GroupsInvalid")
-        );
-        assert_eq!(world.uids("pods").len(), 6);
-        world.edit_all(|object| object["status"] = Value::Null);
-    }
-}
-
-#[tokio::test]
 async fn a_registered_group_is_never_bootstrapped_again() {
     let mut world = with_groups(2, json!({ "replicas": 1 })).await;
     world.others[0].nodes.0.lock().start_fresh("10.0.1.0");

@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    backup,
+    backup, restores,
     support::{
         tenants::{Fleet, wait},
         world::{ROOT, World},
@@ -179,6 +179,32 @@ async fn a_backup_is_current_once_complete_even_if_an_older_operator_ended_it() 
         backup::request(&world, name).await;
         states.expect(&format!("{name}, older"), object(&world, name), expected);
         assert_eq!(world.calls("backup").len(), requests);
+    }
+    states.export();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_is_current_once_it_has_run_or_is_undone() {
+    let (mut states, fleet) = (States::of("FlowerRestore"), restores::with_tenant().await);
+    let object = || fleet.world.api.get(restores::KEY).expect("the object");
+    restores::declare(&fleet, json!({}));
+    states.expect("created", object(), UNSEEN);
+    wait(10).await;
+    states.expect("completed", object(), DONE);
+    fleet
+        .world
+        .change(restores::KEY, |object| object["spec"]["undo"] = json!(true));
+    states.expect("edited", object(), UNSEEN);
+    wait(10).await;
+    states.expect("undone", object(), DONE);
+    for (name, changes, expected) in [
+        ("waiting", json!({ "partitionName": "other" }), WORKING),
+        ("failed", json!({ "time": "1970-01-01T00:00:00Z" }), STALLED),
+    ] {
+        fleet.world.delete(restores::KEY);
+        restores::declare(&fleet, changes);
+        wait(10).await;
+        states.expect(name, object(), expected);
     }
     states.export();
 }

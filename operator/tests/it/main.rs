@@ -1,5 +1,6 @@
 //! Integration tests of the operator. They share one binary, which is compiled and linked once.
 
+mod app_rollout;
 mod backup;
 mod bundles;
 mod catch_up;
@@ -33,8 +34,10 @@ mod reference;
 mod refused;
 mod released_paths;
 mod resize;
+mod restores;
 mod risks;
 mod rollout;
+mod scaling;
 mod setup;
 mod support;
 mod tls;

@@ -58,6 +58,7 @@ fn less_protection_is_reported() {
             json!({ "volumeClaims": { "whenDeleted": "Delete" } }),
             vec![DataAtRisk],
         ),
+        (json!({ "groups": 3 }), json!({ "groups": 2 }), vec![Move]),
         (json!({}), json!({ "tls": {} }), vec![Disruption, Restart]),
         (
             json!({ "replicas": 1 }),
@@ -99,5 +100,26 @@ fn a_partition_change_shows_moves_and_full_quotas() {
     ] {
         let effects = preview::partition(Some(&partition(json!({}))), &partition(spec));
         assert_eq!(kinds(effects), expected);
+    }
+}
+
+#[test]
+fn a_restore_and_its_undo_put_data_at_risk() {
+    let restore = |field: &str| {
+        let spec = json!({ "clusterName": "db", "partitionName": "acme", "time": "2026-03-01T09:30:00Z", field: true });
+        serde_json::from_value(json!({ "metadata": { "name": "oops" }, "spec": spec })).unwrap()
+    };
+    let plain = restore("other");
+    for (live, field, expected) in [
+        (None, "other", vec![DataAtRisk, Disruption]),
+        (Some(&plain), "other", vec![]),
+        (Some(&plain), "undo", vec![DataAtRisk, Disruption]),
+        (Some(&plain), "discardUndo", vec![DataAtRisk]),
+    ] {
+        assert_eq!(
+            kinds(preview::restore(live, &restore(field))),
+            expected,
+            "{field}"
+        );
     }
 }

@@ -5,6 +5,7 @@ pub mod admin;
 pub mod apiserver;
 pub mod case;
 pub mod fake;
+pub mod operations;
 pub mod sizing;
 pub mod tenants;
 pub mod world;

@@ -9,7 +9,7 @@ use crate::{
 
 /// Holds and deployment errors that only a person can end. A missing or conflicting object is not
 /// among them, because the same commit may be about to create or delete it.
-const NEEDS_ACTION: [Reason; 12] = [
+const NEEDS_ACTION: [Reason; 13] = [
     Reason::ForeignVolume,
     Reason::CopiedVolumes,
     Reason::MembersLost,
@@ -18,6 +18,7 @@ const NEEDS_ACTION: [Reason; 12] = [
     Reason::NewerSpecSeen,
     Reason::RolledBack,
     Reason::RollbackUnsafe,
+    Reason::RemovalBlocked,
     Reason::BundleRefused,
     Reason::BundleTooLarge,
     Reason::PartitionsRejected,

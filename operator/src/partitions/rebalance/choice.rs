@@ -21,7 +21,7 @@ pub(super) type Amounts = [f64; 2];
 const LEAST_VOLUME_SHARE: f64 = 0.01;
 const LEAST_CORES: f64 = 0.25;
 /// The share of a volume that moves may fill with stored bytes. The files are larger than those.
-const MOST_VOLUME_SHARE: f64 = 0.5;
+pub(in crate::partitions) const MOST_VOLUME_SHARE: f64 = 0.5;
 
 /// One partition.
 #[derive(Debug, Clone, Copy)]

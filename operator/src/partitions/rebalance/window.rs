@@ -5,7 +5,7 @@ use jiff::{Timestamp, civil::Time, tz::TimeZone};
 use crate::crd::rebalancing::MaintenanceWindow;
 
 /// A window with a malformed time, which the schema rules out, never opens.
-pub(super) fn is_open(window: &MaintenanceWindow, now: Timestamp) -> bool {
+pub(in crate::partitions) fn is_open(window: &MaintenanceWindow, now: Timestamp) -> bool {
     let (Ok(start), Ok(end)) = (window.start.parse::<Time>(), window.end.parse::<Time>()) else {
         return false;
     };

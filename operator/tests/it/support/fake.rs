@@ -250,8 +250,10 @@ impl AdminApi for Fake {
         self.change(at, format!("groups {}", call.groups.len()), |group, at| {
             assert!(!group.released && call.groups.len() >= group.partitioning.groups.len());
             group.fenced(at, &call.fence)?;
-            group.partitioning.groups.clone_from(&call.groups);
-            for other in &group.others {
+            let known =
+                std::mem::replace(&mut group.partitioning.groups, call.groups.clone()).len();
+            for (number, other) in (1..).zip(&group.others) {
+                other.0.lock().partitioning.closed &= number < known;
                 other.0.lock().partitioning.groups.clone_from(&call.groups);
             }
             Ok(Done {

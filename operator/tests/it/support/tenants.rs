@@ -45,6 +45,7 @@ pub struct Catalog {
     pub log: Vec<String>,
     /// Number of lists served.
     pub lists: usize,
+    pub operations: super::operations::Operations,
 }
 
 impl Catalog {
@@ -140,7 +141,8 @@ impl AdminTransport for Nodes {
                 let (result, hangs) = {
                     let mut catalog = self.catalog.lock();
                     let call = serde_json::from_slice(&body).expect("JSON");
-                    let result = catalog.change(request.path, call);
+                    let result = catalog.operate(&self.members, request.path, &call);
+                    let result = result.unwrap_or_else(|| catalog.change(request.path, call));
                     (result, catalog.hang_at == Some(catalog.log.len()))
                 };
                 if hangs {

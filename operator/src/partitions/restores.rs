@@ -1,0 +1,207 @@
+//! The FlowerRestore controller. The nodes remember each restore under the object's name and time,
+//! so repeating a request is safe, even for an object that was deleted and applied again.
+
+mod progress;
+
+use std::{convert::Infallible, sync::Arc};
+
+use flower_api::{
+    admin::AdminError,
+    partitions::{OfRestore, PartitionRestore, RestorePartition, path},
+};
+use futures::{StreamExt, TryStreamExt};
+use jiff::Timestamp;
+use kube::{
+    ResourceExt,
+    api::PostParams,
+    runtime::{
+        WatchStreamExt, applier,
+        controller::{self, Action},
+        reflector::{self, ObjectRef},
+        watcher::{self, watcher},
+    },
+};
+use tokio::sync::Semaphore;
+
+use super::{
+    PAGE_SIZE, client::Client, declared::Key, objects::Objects, plan, scoped, wait_for_crd,
+};
+use crate::{
+    conditions::{Reason, kstatus::Progress},
+    context::Ctx,
+    crd::restore::{FlowerRestore, FlowerRestoreStatus, RestoreStage},
+    error::Error,
+};
+use progress::Request;
+
+const CONCURRENCY: u16 = 8;
+
+pub(super) async fn run(ctx: &Arc<Ctx>, namespace: Option<&str>) -> Infallible {
+    let retry = |_, error: &Error, ctx: Arc<Ctx>| {
+        ctx.metrics.error(error.category());
+        Action::requeue(ctx.settings.poll)
+    };
+    loop {
+        wait_for_crd::<FlowerRestore>(ctx, namespace, "restores of partitions").await;
+        let (store, writer) = reflector::store();
+        let api = scoped::<FlowerRestore>(ctx, namespace);
+        let queue = watcher(api, watcher::Config::default().page_size(PAGE_SIZE))
+            .default_backoff()
+            .reflect(writer)
+            .applied_objects()
+            .map_ok(|restore| ObjectRef::from_obj(&restore));
+        let pass = |restore, ctx| Box::pin(reconcile(restore, ctx));
+        let config = controller::Config::default().concurrency(CONCURRENCY);
+        let results = applier(pass, retry, Arc::clone(ctx), store, queue, config);
+        results
+            .for_each(|result| async move {
+                match result {
+                    Ok(_) | Err(controller::Error::ObjectNotFound(_)) => {}
+                    Err(error) => tracing::warn!(?error, "cannot reconcile FlowerRestores"),
+                }
+            })
+            .await;
+    }
+}
+
+async fn reconcile(restore: Arc<FlowerRestore>, ctx: Arc<Ctx>) -> Result<Action, Error> {
+    let (old, generation) = (
+        restore.status.clone().unwrap_or_default(),
+        restore.metadata.generation,
+    );
+    if old.observed_generation == generation && progress::has_ended(&old) {
+        return Ok(Action::await_change());
+    }
+    let objects = Objects {
+        ctx: Arc::clone(&ctx),
+        key: Key {
+            namespace: restore.namespace().unwrap_or_default(),
+            name: restore.spec.cluster_name.clone(),
+        },
+        writes: Arc::new(Semaphore::new(1)),
+    };
+    let mut status = old.clone();
+    let progress = match progress::request(&restore.spec, &status) {
+        Some(request) => advance(&objects, &restore, request, &mut status).await?,
+        None => progress::of_phase(&restore.spec, &status),
+    };
+    let done = progress::result(&status);
+    status.message = Some(match &progress {
+        Progress::Done => done.to_owned(),
+        Progress::Reconciling(_, message) | Progress::Stalled(_, message) => message.clone(),
+    });
+    status.observed_generation = generation;
+    progress.write_with_ready(
+        done,
+        &mut status.conditions,
+        generation.unwrap_or_default(),
+        (ctx.now)(),
+    );
+    let next = match progress {
+        Progress::Reconciling(Reason::Restoring, _) => Action::requeue(ctx.settings.poll),
+        Progress::Reconciling(..) => Action::requeue(ctx.settings.resync),
+        _ => Action::await_change(),
+    };
+    if status != old {
+        let (name, status) = (restore.name_any(), Some(status));
+        let updated = FlowerRestore {
+            status,
+            ..(*restore).clone()
+        };
+        let (api, params) = (objects.api::<FlowerRestore>(), PostParams::default());
+        let written = api.replace_status(&name, &params, &updated).await;
+        written.map_err(Error::kube(
+            "writing the status of",
+            format!("FlowerRestore {name}"),
+        ))?;
+    }
+    Ok(next)
+}
+
+/// Sends one request to the cluster, if it can take one.
+async fn advance(
+    objects: &Objects,
+    restore: &FlowerRestore,
+    request: Request,
+    status: &mut FlowerRestoreStatus,
+) -> Result<Progress, Error> {
+    let (name, spec) = (&objects.key.name, &restore.spec);
+    let time = spec.time.parse::<Timestamp>().ok();
+    let Some(time_ms) = time.and_then(|time| u64::try_from(time.as_millisecond()).ok()) else {
+        let why = "spec.time must be a time with a UTC offset, such as 2026-03-01T09:30:00Z";
+        return Ok(progress::fail(request, status, why));
+    };
+    let cluster = objects.live_cluster().await?;
+    let cluster = match plan::reachable(name, cluster.as_ref()) {
+        Ok(cluster) if !cluster.accepts_changes() => return Ok(plan::suspended(cluster)),
+        Ok(cluster) => cluster,
+        Err(why) => return Ok(why),
+    };
+    if request == Request::Restore && status.cluster_id.is_some() && status.cluster_id != cluster.id
+    {
+        let why = format!("FlowerCluster {name} was replaced during the restore");
+        return Ok(progress::fail(request, status, &why));
+    }
+    let client = match Client::connect(objects, cluster).await {
+        Ok(client) => client,
+        Err(why) => return Ok(plan::unavailable(name, &why)),
+    };
+    let response = send(&client, restore, request, time_ms).await;
+    if response.is_ok() {
+        status.cluster_id.clone_from(&cluster.id);
+    }
+    let (before, changed) = (
+        status.phase,
+        response.as_ref().is_ok_and(|state| state.changed),
+    );
+    let progress = progress::record(spec, request, response, status);
+    let (subject, events) = (objects.subject(cluster), &objects.ctx.events);
+    let about = format!(
+        "FlowerRestore {} of partition '{}'",
+        restore.name_any(),
+        spec.partition_name
+    );
+    match (&progress, request) {
+        (Progress::Stalled(reason, why), _) if before != RestoreStage::Failed => {
+            events
+                .warning(&subject, *reason, &format!("{about} failed: {why}"))
+                .await;
+        }
+        (_, Request::Restore) if changed => {
+            let note = format!("{about}: rolling it back to {}", spec.time);
+            events.normal(&subject, Reason::Restored, &note).await;
+        }
+        (_, Request::Undo) if changed => {
+            let note = format!("{about}: returning to the replaced data");
+            events.normal(&subject, Reason::Restored, &note).await;
+        }
+        _ => {}
+    }
+    Ok(progress)
+}
+
+async fn send(
+    client: &Client,
+    restore: &FlowerRestore,
+    request: Request,
+    time_ms: u64,
+) -> Result<PartitionRestore, AdminError> {
+    let (name, id) = (
+        restore.spec.partition_name.clone(),
+        format!("{}@{time_ms}", restore.name_any()),
+    );
+    let path = match request {
+        Request::Undo => path::UNDO_RESTORE,
+        Request::Discard => path::DISCARD_UNDO,
+        Request::Restore => {
+            let call = RestorePartition {
+                name,
+                id,
+                time_ms,
+                without_timers: restore.spec.without_timers.clone(),
+            };
+            return client.post(path::RESTORE, call).await;
+        }
+    };
+    client.post(path, OfRestore { name, id: Some(id) }).await
+}

@@ -1,0 +1,151 @@
+//! `spec.rollout.app` against the in-memory API server and nodes, in simulated time.
+
+use serde_json::{Value, json};
+
+use super::support::tenants::Fleet;
+
+async fn with_canary() -> Fleet {
+    let app = json!({ "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } });
+    let rollout = json!({ "app": { "partitions": ["beta"], "durationSeconds": 120 } });
+    let fleet = Fleet::operated(1, json!({ "app": app, "rollout": rollout })).await;
+    fleet.create("beta", 0, 1);
+    assert!(
+        fleet.world.is("AppDeployed"),
+        "the first bundle needs no canary"
+    );
+    fleet
+}
+
+/// The bundles of the cluster and of the canary.
+fn bundles(fleet: &Fleet) -> String {
+    let cluster = fleet.world.node(0, |node| node.bundle.clone().unwrap());
+    let canary = fleet
+        .catalog
+        .lock()
+        .operations
+        .canaries
+        .get("beta")
+        .cloned();
+    format!(
+        "{cluster}, {}",
+        canary.map_or("none".into(), |(source, _)| source)
+    )
+}
+
+#[track_caller]
+fn assert_app(fleet: &Fleet, text: &str) {
+    let condition = fleet.world.condition("AppDeployed");
+    assert!(condition.contains(text), "{condition}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_good_bundle_reaches_the_cluster_only_after_its_canary() {
+    let mut fleet = with_canary().await;
+    fleet.world.bundle("second");
+    fleet.run(110).await;
+    assert_eq!(bundles(&fleet), "first, second");
+    assert_app(&fleet, "False CheckingApp");
+    fleet.world.assert_holds("CheckingApp");
+    fleet.run(40).await;
+    assert_eq!(bundles(&fleet), "second, none");
+    assert!(fleet.world.is("Ready") && fleet.world.status().app_rollout.is_none());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bad_bundle_is_rolled_back_and_not_tried_again() {
+    let mut fleet = with_canary().await;
+    fleet.world.bundle("broken");
+    fleet.run(20).await;
+    assert_app(
+        &fleet,
+        "the error rate of partition 'beta' rose from 1% to 50%",
+    );
+    assert!(fleet.world.is("Stalled") && fleet.world.is("Available"));
+    assert_eq!(fleet.notes("RolledBack").len(), 1);
+    // A ConfigMap that is missing for a moment does not make the operator forget.
+    fleet.world.delete("v1/namespaces/shop/configmaps/app");
+    fleet.run(10).await;
+    fleet.world.bundle("broken");
+    for _ in 0..10 {
+        fleet.run(2).await;
+        assert_eq!(bundles(&fleet), "first, none");
+    }
+    // The next bundle waits until the errors of this one no longer count.
+    fleet.world.bundle("second");
+    fleet.run(60).await;
+    assert_eq!(bundles(&fleet), "first, none");
+    fleet.run(200).await;
+    assert_eq!(bundles(&fleet), "second, none");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_canary_is_left_behind() {
+    type Change = fn(&Fleet);
+    let cases: [(Change, &str); 5] = [
+        (|fleet| fleet.world.bundle("first"), "first, none"),
+        (
+            |fleet| fleet.world.edit(|spec| spec["app"] = Value::Null),
+            "first, none",
+        ),
+        (
+            |fleet| fleet.world.edit(|spec| spec["rollout"] = Value::Null),
+            "second, none",
+        ),
+        (|fleet| fleet.world.bundle("third"), "third, none"),
+        (
+            |fleet| {
+                fleet.world.bundle("first");
+                fleet
+                    .world
+                    .edit_all(|object| object["status"] = Value::Null);
+            },
+            "first, none",
+        ),
+    ];
+    for (change, expected) in cases {
+        let mut fleet = with_canary().await;
+        fleet.world.bundle("second");
+        fleet.run(20).await;
+        change(&fleet);
+        fleet.run(300).await;
+        assert_eq!(bundles(&fleet), expected);
+        assert!(fleet.world.is("Ready") && fleet.world.status().app_rollout.is_none());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bundle_that_cannot_be_checked_is_not_deployed() {
+    type Change = fn(&Fleet);
+    let cases: [(Change, &str, &str); 3] = [
+        (
+            |fleet| {
+                fleet
+                    .catalog
+                    .lock()
+                    .partitions
+                    .retain(|name, _| name != "beta")
+            },
+            "Progressing",
+            "CanaryBlocked",
+        ),
+        (
+            |fleet| fleet.catalog.lock().released = true,
+            "Progressing",
+            "UpgradeRequired",
+        ),
+        (
+            |fleet| fleet.world.bundle("stricter"),
+            "AppDeployed",
+            "PartitionsRejected",
+        ),
+    ];
+    for (change, type_, reason) in cases {
+        let mut fleet = with_canary().await;
+        fleet.world.bundle("second");
+        change(&fleet);
+        fleet.run(200).await;
+        let condition = fleet.world.condition(type_);
+        assert!(condition.contains(reason), "{condition}");
+        assert_eq!(bundles(&fleet), "first, none");
+    }
+}

@@ -1,0 +1,109 @@
+//! FlowerRestores against the in-memory API server and nodes, in simulated time.
+
+use serde_json::{Value, json};
+
+use super::support::tenants::{Fleet, wait};
+
+pub const KEY: &str = "flowerdb.dev/v1alpha1/namespaces/shop/flowerrestores/oops";
+
+/// Creates the FlowerRestore, with changes to its spec.
+pub fn declare(fleet: &Fleet, changes: Value) {
+    let mut spec =
+        json!({ "clusterName": "orders", "partitionName": "acme", "time": "2026-03-01T09:30:00Z" });
+    spec.as_object_mut()
+        .unwrap()
+        .extend(changes.as_object().unwrap().clone());
+    let object = json!({
+        "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerRestore",
+        "metadata": { "name": "oops", "namespace": "shop" }, "spec": spec,
+    });
+    fleet.world.api.put(KEY, object);
+}
+
+pub async fn with_tenant() -> Fleet {
+    let fleet = Fleet::with_groups(1).await;
+    fleet.create("acme", 0, 1);
+    fleet
+}
+
+/// The phase, and the reason of `Ready`, a little later.
+async fn summary(fleet: &Fleet) -> String {
+    wait(30).await;
+    let status = fleet.world.api.get(KEY).unwrap()["status"].take();
+    format!("{} {}", status["phase"], status["conditions"][0]["reason"]).replace('"', "")
+}
+
+fn set(fleet: &Fleet, field: &str) {
+    fleet
+        .world
+        .change(KEY, |object| object["spec"][field] = json!(true));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_runs_once_however_often_it_is_applied() {
+    let mut fleet = with_tenant().await;
+    for (undo, expected) in [(false, "Completed AsDesired"), (true, "Undone AsDesired")] {
+        for _ in 0..2 {
+            fleet.world.delete(KEY);
+            declare(&fleet, json!({ "undo": undo }));
+            for _ in 0..3 {
+                wait(1).await;
+                fleet.restart().await;
+            }
+            assert_eq!(summary(&fleet).await, expected);
+        }
+    }
+    assert_eq!(fleet.calls(), ["restore acme", "undo acme"]);
+    fleet.world.api.take_log();
+    wait(600).await;
+    assert!(
+        fleet
+            .world
+            .api
+            .take_log()
+            .iter()
+            .all(|seen| seen.method == "WATCH")
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_undo_without_its_data_fails_and_leaves_the_restore() {
+    let fleet = with_tenant().await;
+    declare(&fleet, json!({ "discardUndo": true }));
+    assert_eq!(summary(&fleet).await, "Completed AsDesired");
+    set(&fleet, "undo");
+    assert_eq!(summary(&fleet).await, "Completed UndoFailed");
+    assert_eq!(fleet.calls(), ["restore acme", "discard acme"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn bad_input_changes_nothing() {
+    for (changes, expected) in [
+        (json!({ "clusterName": "other" }), "Pending ClusterMissing"),
+        (
+            json!({ "partitionName": "other" }),
+            "Pending PartitionMissing",
+        ),
+        (
+            json!({ "time": "1970-01-01T00:00:00Z" }),
+            "Failed RestoreFailed",
+        ),
+        (json!({ "time": "yesterday" }), "Failed RestoreFailed"),
+        (json!({ "undo": true }), "Undone AsDesired"),
+    ] {
+        let fleet = with_tenant().await;
+        declare(&fleet, changes.clone());
+        assert_eq!(summary(&fleet).await, expected, "{changes}");
+        assert_eq!(fleet.calls(), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_waits_for_a_paused_cluster() {
+    let fleet = with_tenant().await;
+    fleet.world.edit(|spec| spec["paused"] = json!(true));
+    declare(&fleet, json!({}));
+    assert_eq!(summary(&fleet).await, "Pending Paused");
+    fleet.world.edit(|spec| spec["paused"] = json!(false));
+    assert_eq!(summary(&fleet).await, "Completed AsDesired");
+}

@@ -1,0 +1,227 @@
+//! The removal of groups and autoscaling, with both controllers in simulated time.
+
+use serde_json::{Value, json};
+
+use super::support::{tenants::Fleet, world::World};
+
+const GIB: u64 = 1 << 30;
+
+fn groups(fleet: &Fleet) -> [usize; 3] {
+    let registered = fleet.world.nodes.0.lock().partitioning.groups.len();
+    [
+        fleet.world.status().groups.len(),
+        fleet.world.uids("statefulsets").len(),
+        registered.max(1),
+    ]
+}
+
+#[tokio::test(start_paused = true)]
+async fn surplus_groups_are_emptied_and_removed_even_without_the_status() {
+    for (policy, claims, loses_status) in [
+        ("Retain", 3, false),
+        ("Delete", 1, false),
+        ("Delete", 1, true),
+    ] {
+        let mut fleet =
+            Fleet::operated(3, json!({ "volumeClaims": { "whenDeleted": policy } })).await;
+        fleet.create("a", 1, GIB);
+        fleet.create("b", 2, 2 * GIB);
+        let pod = fleet.world.uids("pods").remove(0);
+        fleet.world.edit(|spec| spec["groups"] = json!(1));
+        for _ in 0..30 {
+            if loses_status
+                && fleet.calls().is_empty()
+                && fleet.world.status().groups.len() == 3
+                && fleet.notes("IdentityAdopted").is_empty()
+            {
+                fleet
+                    .world
+                    .edit_all(|object| object["status"] = Value::Null);
+            }
+            fleet.restart().await;
+            fleet.run(2).await;
+        }
+        assert_eq!(fleet.calls(), ["move b", "move a"]);
+        assert_eq!(
+            (groups(&fleet), fleet.world.uids("pods")),
+            ([1; 3], vec![pod])
+        );
+        assert_eq!(
+            fleet.world.uids("persistentvolumeclaims").len(),
+            claims,
+            "{policy}"
+        );
+        assert_eq!(fleet.world.uids("poddisruptionbudgets").len(), 1);
+        assert!(fleet.world.is("Ready") && fleet.notes("GroupRemoved").len() == 2);
+        assert!(
+            !fleet
+                .world
+                .ctx
+                .metrics
+                .text()
+                .contains(r#"flower_group="1""#)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_removal_that_cannot_finish_says_why_moves_nothing_and_can_be_called_off() {
+    let mut fleet = Fleet::operated(2, json!({})).await;
+    fleet.create("full", 0, 3 * GIB);
+    fleet.create("small", 1, 1);
+    fleet.create("large", 1, 3 * GIB);
+    fleet.declare("small", json!({ "group": 1 }));
+    fleet.world.edit(|spec| spec["groups"] = json!(1));
+    fleet.run(30).await;
+    fleet
+        .world
+        .assert_holds("RemovalBlocked: cannot remove group 1: FlowerPartition small names group 1");
+    fleet.edit("small", "group", Value::Null);
+    fleet.run(30).await;
+    fleet
+        .world
+        .assert_holds("with partition 'large' (3.0 GiB), the emptiest group would store 6.0 GiB");
+    assert!(fleet.world.is("Stalled") && fleet.world.is("Available") && fleet.calls().is_empty());
+    assert!(fleet.world.others[0].nodes.0.lock().partitioning.closed);
+
+    fleet.world.edit(|spec| spec["groups"] = json!(2));
+    fleet.run(10).await;
+    assert!(fleet.world.is("Ready") && !fleet.world.others[0].nodes.0.lock().partitioning.closed);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outdated_status_deletes_no_group_that_is_in_use() {
+    let mut fleet =
+        Fleet::operated(2, json!({ "volumeClaims": { "whenDeleted": "Delete" } })).await;
+    fleet.create("a", 1, 1);
+    let claims = fleet.world.uids("persistentvolumeclaims");
+    for is_registered in [true, false] {
+        fleet.world.edit_all(|object| {
+            object["status"]["groups"]
+                .as_array_mut()
+                .unwrap()
+                .truncate(1);
+            object["status"]["scaling"] = json!({ "removedGroups": [1] });
+        });
+        if !is_registered {
+            fleet.world.nodes.0.lock().partitioning.groups.truncate(1);
+        }
+        fleet.run(20).await;
+        assert_eq!(
+            (groups(&fleet), &fleet.world.uids("persistentvolumeclaims")),
+            ([2; 3], &claims)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_older_release_keeps_its_registered_groups() {
+    let mut fleet = Fleet::operated(2, json!({})).await;
+    fleet.catalog.lock().released = true;
+    fleet.world.edit(|spec| spec["groups"] = json!(1));
+    fleet.run(20).await;
+    fleet.world.assert_holds("UpgradeRequired");
+    assert_eq!(groups(&fleet), [2; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn groups_follow_lasting_usage_within_their_bounds() {
+    let policy = json!({ "max": 2, "targetVolumePercent": 20, "scaleUpSeconds": 120, "scaleDownSeconds": 300 });
+    let spec =
+        json!({ "rebalancing": { "cooldownSeconds": 60 }, "autoscaling": { "groups": policy } });
+    let mut fleet = Fleet::operated(1, spec).await;
+    // Prepares the nodes of a second group.
+    fleet.world.add_group();
+    fleet.world.edit(|spec| spec["groups"] = json!(1));
+    let generation = fleet.world.object().metadata.generation;
+    // One tenant cannot use a second group, and a spike does not last.
+    fleet.create("a", 0, 3 * GIB);
+    fleet.run(200).await;
+    fleet.create("b", 0, 2 * GIB);
+    fleet.run(60).await;
+    fleet.create("b", 0, 0);
+    fleet.run(200).await;
+    assert_eq!(groups(&fleet), [1; 3]);
+
+    for name in ["a", "b", "c"] {
+        fleet.create(name, 0, 2 * GIB);
+    }
+    fleet.run(600).await;
+    assert_eq!((groups(&fleet), fleet.calls().len()), ([2; 3], 1));
+    let resize = |fleet: &Fleet, bytes| {
+        for name in ["a", "b", "c"] {
+            fleet.alter(name, |one| one.usage.stored_bytes = Some(bytes));
+        }
+    };
+    // One group would suffice, but only just.
+    resize(&fleet, GIB / 2);
+    fleet.run(600).await;
+    assert_eq!(groups(&fleet), [2; 3]);
+    resize(&fleet, GIB / 4);
+    fleet.run(400).await;
+    assert_eq!(groups(&fleet), [1; 3]);
+    let expected = [
+        "changing the number of groups from 1 to 2, because the partitions store 6.0 GiB (target: 2.0 GiB per group)",
+        "changing the number of groups from 2 to 1, because the partitions only store 768 MiB (target: 2.0 GiB per group) and use 0.00 CPU cores (target: 1.00 per group)",
+    ];
+    assert_eq!(fleet.notes("Autoscaled"), expected);
+    assert_eq!(fleet.world.object().metadata.generation, generation);
+}
+
+#[tokio::test]
+async fn the_memory_limit_follows_the_recommendation_once_per_cooldown() {
+    let limit = |world: &World| {
+        let pod = world.api.get(&super::support::world::pod(0)).unwrap();
+        pod["spec"]["containers"][0]["resources"].clone()
+    };
+    let memory = |size| json!({ "limits": { "memory": size }, "requests": { "memory": size } });
+    let mut world =
+        World::sizable(json!({ "autoscaling": { "memory": { "min": "256Mi", "max": "2Gi" } } }))
+            .await;
+    let (pods, generation) = (world.uids("pods"), world.object().metadata.generation);
+    for (advice, expected) in [(GIB, "1Gi"), (4 * GIB, "1Gi")] {
+        world.node(1, |node| {
+            node.capacity.recommended_memory_bytes = Some(advice)
+        });
+        world.settle().await;
+        assert_eq!(limit(&world), memory(expected));
+    }
+    world.edit_all(|object| {
+        object["status"]["scaling"]["memorySince"] = json!("2020-01-01T00:00:00Z")
+    });
+    world.settle().await;
+    assert_eq!((limit(&world), world.uids("pods")), (memory("2Gi"), pods));
+    assert!(world.published("Autoscaled") && world.object().metadata.generation == generation);
+    world.edit(|spec| spec["autoscaling"]["memory"]["max"] = json!("1Gi"));
+    world.settle().await;
+    assert_eq!(limit(&world), memory("1Gi"));
+    world.edit(|spec| spec["autoscaling"] = Value::Null);
+    world.settle().await;
+    assert_eq!(limit(&world), memory("512Mi"));
+}
+
+#[tokio::test]
+async fn contradictory_bounds_are_refused() {
+    for (autoscaling, why) in [
+        (
+            json!({ "groups": { "max": 2 } }),
+            "requires spec.rebalancing",
+        ),
+        (
+            json!({ "memory": { "min": "2Gi", "max": "1Gi" } }),
+            "min at most max",
+        ),
+        (
+            json!({ "memory": { "min": "1Mi", "max": "1Gi" } }),
+            "min is too low",
+        ),
+    ] {
+        let world = World::new(json!({ "autoscaling": autoscaling }));
+        world.pass().await;
+        let accepted = world.condition("Accepted");
+        assert!(
+            accepted.starts_with("False AutoscalingInvalid") && accepted.contains(why),
+            "{accepted}"
+        );
+    }
+}
