@@ -75,7 +75,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
   resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status, flowerrestores/status]
   verbs: [update]
 # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
-# it, without its pods, when the claim template changes.
+# it, without its pods, when the claim template changes, and for a removed group.
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
@@ -83,10 +83,14 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [""]
   resources: [services, serviceaccounts]
   verbs: [get, list, watch, create, patch]
-# Limit drains to one member at a time.
+# Delete the Services of a removed group.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [delete]
+# Limit drains to one member at a time. Delete is for a removed group.
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
-  verbs: [get, list, watch, create, patch]
+  verbs: [get, list, watch, create, patch, delete]
 # Watch and label pods, and restart unready ones. Create is used only for dry runs, to check
 # that a replacement would be admitted.
 - apiGroups: [""]

@@ -114,6 +114,87 @@ spec:
                     - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
                       rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                 type: object
+              autoscaling:
+                description: Adapts the number of groups and the memory limit to the load. Disabled when absent.
+                nullable: true
+                properties:
+                  groups:
+                    description: Adds and removes groups, starting from `spec.groups`. Requires `spec.rebalancing`.
+                    nullable: true
+                    properties:
+                      max:
+                        description: Most groups.
+                        format: int32
+                        maximum: 64.0
+                        minimum: 1.0
+                        type: integer
+                      min:
+                        default: 1
+                        description: Fewest groups.
+                        format: int32
+                        maximum: 64.0
+                        minimum: 1.0
+                        type: integer
+                      scaleDownSeconds:
+                        default: 86400
+                        description: How long one group fewer must have sufficed before a group is removed.
+                        format: int32
+                        maximum: 2592000.0
+                        minimum: 60.0
+                        type: integer
+                      scaleUpSeconds:
+                        default: 600
+                        description: How long a target must be exceeded before a group is added.
+                        format: int32
+                        maximum: 86400.0
+                        minimum: 60.0
+                        type: integer
+                      targetCpuPercent:
+                        default: 100
+                        description: CPU time of the application that the average group should stay below, in percent of a core.
+                        format: int32
+                        maximum: 25600.0
+                        minimum: 1.0
+                        type: integer
+                      targetVolumePercent:
+                        default: 35
+                        description: Stored bytes that the average group should stay below, in percent of its volume.
+                        format: int32
+                        maximum: 50.0
+                        minimum: 1.0
+                        type: integer
+                    required:
+                    - max
+                    type: object
+                    x-kubernetes-validations:
+                    - message: min must not exceed max
+                      rule: self.min <= self.max
+                  memory:
+                    description: Applies the memory recommendation, starting from `spec.resources`.
+                    nullable: true
+                    properties:
+                      cooldownSeconds:
+                        default: 3600
+                        description: Pause after a change of the limit.
+                        format: int32
+                        maximum: 2592000.0
+                        minimum: 60.0
+                        type: integer
+                      max:
+                        description: Highest limit.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                      min:
+                        description: Lowest limit.
+                        maxLength: 32
+                        pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                        x-kubernetes-int-or-string: true
+                    required:
+                    - max
+                    - min
+                    type: object
+                type: object
               backup:
                 description: Scheduled snapshots and continuous log archiving. Changing it restarts the pods.
                 nullable: true
@@ -452,14 +533,13 @@ spec:
                 type: object
               groups:
                 default: 1
-                description: Number of Raft groups, from 1 to 64. It can only grow, which restarts no pod.
+                description: |-
+                  Number of Raft groups, from 1 to 64. Changing it restarts no pod. Lowering it moves the
+                  partitions of the highest groups to the others first.
                 format: int32
                 maximum: 64.0
                 minimum: 1.0
                 type: integer
-                x-kubernetes-validations:
-                - message: groups cannot be lowered, because each group holds the only copy of its partitions
-                  rule: self >= oldSelf
               hibernated:
                 default: false
                 description: Stops all pods and keeps their volumes.
@@ -1429,6 +1509,46 @@ spec:
                 description: Rollouts that are checked and rolled back. Disabled when absent.
                 nullable: true
                 properties:
+                  app:
+                    description: |-
+                      Tries a new bundle in some partitions first, and returns them to the previous one if their
+                      error rate rises.
+                    nullable: true
+                    properties:
+                      durationSeconds:
+                        default: 300
+                        description: How long they must run the bundle, from 120 to 604800.
+                        format: int32
+                        maximum: 604800.0
+                        minimum: 120.0
+                        type: integer
+                      maxErrorIncreasePercent:
+                        default: 5
+                        description: The percentage points by which a canary's error rate may rise.
+                        format: int32
+                        maximum: 100.0
+                        minimum: 0.0
+                        type: integer
+                      minCallsPerMinute:
+                        default: 10
+                        description: The calls that the canaries together must have had in the last minute for the bundle to pass.
+                        format: int32
+                        minimum: 0.0
+                        type: integer
+                        maximum: 2147483647
+                      partitions:
+                        description: 'The canaries: 1 to 32 named partitions.'
+                        items:
+                          maxLength: 63
+                          pattern: ^[a-z0-9][-_a-z0-9]*$
+                          type: string
+                        maxItems: 32
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-type: set
+                    required:
+                    - partitions
+                    type: object
                   image:
                     description: |-
                       Tries a new image on one group first, checks each member, and returns to the previous image
@@ -1629,7 +1749,7 @@ spec:
                     default: Retain
                     description: |-
                       Whether the claims and the generated Secret are kept or deleted when the FlowerCluster is
-                      deleted.
+                      deleted. It also applies to the claims of a removed group.
                     enum:
                     - Retain
                     - Delete
@@ -1656,6 +1776,53 @@ spec:
                     description: Hash of the bundle in the ConfigMap.
                     nullable: true
                     type: string
+                type: object
+              appRollout:
+                description: The application rollout under `spec.rollout.app`, until it completes.
+                nullable: true
+                properties:
+                  failure:
+                    description: Why the bundle was rolled back.
+                    nullable: true
+                    type: string
+                  hash:
+                    description: SHA-256 of the bundle.
+                    type: string
+                  partitions:
+                    description: The canaries.
+                    items:
+                      description: One canary.
+                      properties:
+                        baselineErrorsPerThousand:
+                          description: Its errors per 1,000 calls in the minute before it got the bundle.
+                          format: int32
+                          type: integer
+                          minimum: -2147483648
+                          maximum: 2147483647
+                        name:
+                          description: The partition.
+                          type: string
+                      required:
+                      - baselineErrorsPerThousand
+                      - name
+                      type: object
+                    type: array
+                  phase:
+                    description: Its stage.
+                    enum:
+                    - Canary
+                    - Passed
+                    - RolledBack
+                    - Stopped
+                    type: string
+                  since:
+                    description: Since when all canaries have run the bundle, or when they stopped.
+                    format: date-time
+                    nullable: true
+                    type: string
+                required:
+                - hash
+                - phase
                 type: object
               backup:
                 description: The times to which all groups can be restored.
@@ -2147,6 +2314,38 @@ spec:
                 - previousFeatureLevel
                 - previousImage
                 type: object
+              scaling:
+                description: The decisions of `spec.autoscaling`, and the removal of groups.
+                properties:
+                  blocked:
+                    description: Why the partitions of the surplus groups cannot be moved to the others.
+                    nullable: true
+                    type: string
+                  groups:
+                    description: The number of groups that autoscaling has chosen. It replaces `spec.groups`.
+                    format: int32
+                    maximum: 64.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  memory:
+                    description: The memory limit that autoscaling has chosen. It replaces that of `spec.resources`.
+                    nullable: true
+                    type: string
+                  memorySince:
+                    description: When it chose that limit.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  removedGroups:
+                    description: Groups that have left the cluster, until their objects are deleted.
+                    items:
+                      format: int32
+                      type: integer
+                      minimum: -2147483648
+                      maximum: 2147483647
+                    type: array
+                type: object
               selector:
                 description: Selector of the pods, for the scale subresource.
                 nullable: true
@@ -2579,6 +2778,175 @@ spec:
     selectableFields:
     - jsonPath: .spec.clusterName
     - jsonPath: .spec.partitionName
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# Source: flower-crds/templates/flowerclusters.yaml
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: flowerrestores.flowerdb.dev
+  annotations:
+    helm.sh/resource-policy: keep
+spec:
+  group: flowerdb.dev
+  names:
+    kind: FlowerRestore
+    plural: flowerrestores
+    singular: flowerrestore
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterName
+      name: Cluster
+      type: string
+    - jsonPath: .spec.partitionName
+      name: Partition
+      type: string
+    - jsonPath: .spec.time
+      name: Time
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.message
+      name: Message
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Rolls one partition of a FlowerCluster back to a time, once, and keeps the replaced data for an undo.
+        properties:
+          spec:
+            description: A restore of one partition to a time.
+            properties:
+              clusterName:
+                description: A FlowerCluster in the same namespace, with `spec.backup`.
+                maxLength: 40
+                pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                type: string
+              discardUndo:
+                default: false
+                description: Deletes the replaced data, which frees its disk space.
+                type: boolean
+              partitionName:
+                description: A named partition of that cluster.
+                maxLength: 63
+                pattern: ^[a-z0-9][-_a-z0-9]*$
+                type: string
+              time:
+                description: The partition gets its last state at or before this RFC 3339 time.
+                format: date-time
+                maxLength: 64
+                type: string
+              undo:
+                default: false
+                description: Returns to the replaced data, and drops the writes since the restore.
+                type: boolean
+              withoutTimers:
+                default: []
+                description: Timers whose jobs are left out, so that they do not repeat their damage.
+                items:
+                  maxLength: 128
+                  type: string
+                maxItems: 64
+                type: array
+            required:
+            - clusterName
+            - partitionName
+            - time
+            type: object
+            x-kubernetes-validations:
+            - message: only undo and discardUndo can change; create another FlowerRestore
+              rule: self.clusterName == oldSelf.clusterName && self.partitionName == oldSelf.partitionName && self.time == oldSelf.time && self.withoutTimers == oldSelf.withoutTimers
+            - message: undo cannot be taken back; create another FlowerRestore
+              rule: self.undo || !oldSelf.undo
+            - message: set at most one of undo and discardUndo
+              rule: '!(self.undo && self.discardUndo)'
+          status:
+            description: Progress and result of a FlowerRestore.
+            properties:
+              clusterId:
+                description: ID of the database in which the restore began.
+                nullable: true
+                type: string
+              conditions:
+                description: Ready, and Reconciling or Stalled while it is False.
+                items:
+                  description: Condition contains details for one aspect of the current state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating the reason for the condition's last transition. Producers of specific condition types may define expected values and meanings for this field, and whether the values are considered a guaranteed API. The value should be a CamelCase string. This field may not be empty.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              message:
+                description: Progress, the result, or the reason for waiting or failing.
+                nullable: true
+                type: string
+              observedGeneration:
+                description: Generation that this status describes.
+                format: int64
+                nullable: true
+                type: integer
+              phase:
+                default: Pending
+                description: Pending, Preparing, Swapping, Completed, Undoing, Undone or Failed.
+                enum:
+                - Pending
+                - Preparing
+                - Swapping
+                - Completed
+                - Undoing
+                - Undone
+                - Failed
+                type: string
+              undoable:
+                description: Whether the replaced data was kept. A later restore of the partition drops it.
+                type: boolean
+              warnings:
+                description: Consequences that need attention, such as timers that ran again.
+                items:
+                  type: string
+                type: array
+            type: object
+            default:
+              observedGeneration: -1
+        required:
+        - spec
+        title: FlowerRestore
+        type: object
     served: true
     storage: true
     subresources:

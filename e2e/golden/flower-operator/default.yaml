@@ -5471,7 +5471,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions, flowerrestores]
     verbs: [get, list, watch]
 ---
 # Source: flower-operator/templates/aggregated-roles.yaml
@@ -5489,10 +5489,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions, flowerrestores]
     verbs: [get, list, watch]
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions, flowerrestores]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: flower-operator/templates/aggregated-roles.yaml
@@ -5510,10 +5510,10 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions]
+    resources: [flowerclusters, flowerclusters/status, flowerclusters/scale, flowerbackups, flowerpartitions, flowerrestores]
     verbs: [get, list, watch]
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions]
+    resources: [flowerclusters, flowerclusters/scale, flowerbackups, flowerpartitions, flowerrestores]
     verbs: [create, update, patch, delete, deletecollection]
 ---
 # Source: flower-operator/templates/rbac.yaml
@@ -5533,20 +5533,20 @@ rules:
   - apiGroups: [flowerdb.dev]
     resources: [flowerclusters]
     verbs: [get, list, watch, patch]
-  # Take on-demand backups.
+  # Take on-demand backups, and restore single partitions.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerbackups]
+    resources: [flowerbackups, flowerrestores]
     verbs: [list, watch]
   # Reconcile FlowerPartitions. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
     resources: [flowerpartitions]
     verbs: [list, watch, patch]
-  # Write the status of all three kinds.
+  # Write the status of all four kinds.
   - apiGroups: [flowerdb.dev]
-    resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status]
+    resources: [flowerclusters/status, flowerbackups/status, flowerpartitions/status, flowerrestores/status]
     verbs: [update]
   # Manage the StatefulSet. Server-side apply needs both create and patch. Delete is for recreating
-  # it, without its pods, when the claim template changes.
+  # it, without its pods, when the claim template changes, and for a removed group.
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch, create, patch, delete]
@@ -5554,10 +5554,14 @@ rules:
   - apiGroups: [""]
     resources: [services, serviceaccounts]
     verbs: [get, list, watch, create, patch]
-  # Limit drains to one member at a time.
+  # Delete the Services of a removed group.
+  - apiGroups: [""]
+    resources: [services]
+    verbs: [delete]
+  # Limit drains to one member at a time. Delete is for a removed group.
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete]
   # Watch and label pods, and restart unready ones. Create is used only for dry runs, to check
   # that a replacement would be admitted.
   - apiGroups: [""]

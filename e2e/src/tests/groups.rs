@@ -9,6 +9,7 @@ use serde_json::json;
 use super::{
     Test,
     loaded::{Load, ledger},
+    shrinks,
 };
 use crate::cluster::Fixture;
 use crate::flower::Flower;
@@ -21,7 +22,7 @@ use crate::tenant;
 pub const TEST: Test = Test {
     name: "groups",
     in_ci: true,
-    description: "a second group is added under load without a restart; tenants are served and moved; a small garden passes its audits",
+    description: "a second group is added and removed under load without a restart; tenants are served and moved; a small garden passes its audits",
     run: |fixture| Box::pin(run(fixture)),
 };
 
@@ -36,6 +37,8 @@ async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let load = Load::extended(&flower, 2, json!({}), ledger()).await?;
     let tenants = step("second group", grow(&flower)).await?;
+    flower.change(json!({"groups": 1})).await?;
+    step("removal", shrinks::has(&flower, 1, 3)).await?;
     let load = load.finish().await?;
     fixture.delete("FlowerCluster", &flower.name).await?;
     step("garden", run_garden(&garden)).await?;

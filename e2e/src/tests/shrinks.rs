@@ -137,7 +137,8 @@ async fn autoscaling(fixture: Fixture) -> Result<String> {
 }
 
 /// Waits until the cluster is ready with this many groups and claims.
-async fn has(flower: &Flower, groups: usize, claims: usize) -> Result<()> {
+pub async fn has(flower: &Flower, groups: usize, claims: usize) -> Result<()> {
+    let labels = format!("flowerdb.dev/cluster={}", flower.name);
     wait_for(
         &format!("{groups} groups and {claims} claims"),
         LIMIT,
@@ -148,7 +149,7 @@ async fn has(flower: &Flower, groups: usize, claims: usize) -> Result<()> {
                 "PodDisruptionBudget",
                 "PersistentVolumeClaim",
             ] {
-                found.push(fixture.list(kind, "").await?.len());
+                found.push(fixture.list(kind, &labels).await?.len());
             }
             let plan = flower.object().await?["status"]["plan"].take();
             ensure!(

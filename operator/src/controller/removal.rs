@@ -11,6 +11,7 @@ use kube::Api;
 use super::{
     act, apply,
     build::Kind,
+    converge::objection,
     groups::Group,
     leader::{Leader, is_unsupported},
     observe::{self, observed::Observed},
@@ -165,8 +166,11 @@ async fn delete_groups(
         if removal::holds_partitions(&observed) {
             return adopt(ctx, object, cluster.groups as usize).await;
         }
-        if !delete_objects(ctx, &cluster, &observed).await? {
-            unfinished = Some(group);
+        match delete_objects(ctx, &cluster, &observed).await {
+            Ok(true) => {}
+            Ok(false) => unfinished = Some(group),
+            // A refusal must not keep the other groups from being repaired.
+            refused => return objection(refused).map(Next::Go),
         }
     }
     if let Some(group) = unfinished {

@@ -184,7 +184,11 @@ async fn the_role_allows_the_operators_requests_and_little_more() {
     world.edit(|spec| spec["expose"] = json!(null));
     world.settle().await;
     super::backup::request(&world, "manual").await;
-    let fleet = Fleet::start(world).await;
+    world.add_group();
+    world.settle().await;
+    let mut fleet = Fleet::start(world).await;
+    fleet.world.edit(|spec| spec["groups"] = json!(1));
+    fleet.run(20).await;
     fleet.declare("acme", json!({ "deletionPolicy": "Delete" }));
     super::restores::declare(&fleet, json!({}));
     tenants::wait(3).await;
