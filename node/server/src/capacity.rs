@@ -56,11 +56,11 @@ impl Monitor {
             .await
             .is_none()
         {
-            let (view, disk) = (self.group.consensus.view(), self.group.consensus.disk());
+            let view = self.group.consensus.view();
             let state = self.group.consensus.committed_stats();
             let sample = Sample {
                 at: self.group.now(),
-                used_bytes: disk.capacity_bytes.saturating_sub(disk.free_bytes),
+                used_bytes: self.group.consensus.used_beside_log(),
                 stored_bytes: state.totals.stored_bytes(),
                 receipt_bytes: state.receipt_bytes,
                 receipts: state.receipts,

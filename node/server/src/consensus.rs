@@ -323,6 +323,11 @@ impl Consensus {
         self.0.space.disk()
     }
 
+    /// The volume's used bytes without the log, whose file grows and shrinks with each compaction.
+    pub(crate) fn used_beside_log(&self) -> u64 {
+        self.0.space.used_beside_log()
+    }
+
     /// The disk space limit for a long-lived view taken now.
     pub fn hold(&self) -> Hold {
         self.0.space.hold()

@@ -7,6 +7,7 @@ use std::{
     fmt,
     fs::{self, File, OpenOptions},
     io::{self, Write},
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -86,6 +87,14 @@ pub trait Disk: Send + Sync {
     /// # Errors
     /// When the system refuses.
     fn len(&self, file: FileName) -> io::Result<Option<u64>>;
+
+    /// The space that a file takes on the volume, which its holes do not; 0 if it does not exist.
+    ///
+    /// # Errors
+    /// When the system refuses.
+    fn allocated(&self, file: FileName) -> io::Result<u64> {
+        Ok(self.len(file)?.unwrap_or(0))
+    }
 
     /// Renames, replacing `to`.
     ///
@@ -256,6 +265,14 @@ impl Disk for RealDisk {
         match fs::metadata(self.path(file)) {
             Ok(meta) => Ok(Some(meta.len())),
             Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(None),
+            Err(e) => Err(e),
+        }
+    }
+
+    fn allocated(&self, file: FileName) -> io::Result<u64> {
+        match fs::metadata(self.path(file)) {
+            Ok(meta) => Ok(meta.blocks() * 512),
+            Err(e) if e.kind() == io::ErrorKind::NotFound => Ok(0),
             Err(e) => Err(e),
         }
     }

@@ -5,12 +5,17 @@
 //! fit comfortably. It cannot reject them all, because a new leader must commit an entry before it
 //! can do anything. Backfills are aborted and long-lived views are released at higher thresholds.
 
-use std::time::Duration;
-
-use std::collections::BTreeSet;
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
 use flower_api::{MemberId, limits, report::Disk};
-use flower_store::{LogRecord, Payload};
+use flower_store::{FileName, LogRecord, Payload};
 use tokio::sync::watch;
 
 use crate::env::{Env, Fatal, LaneId};
@@ -35,22 +40,34 @@ pub(crate) fn cost(record: &LogRecord) -> u64 {
 
 /// The latest measurement. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Space(watch::Receiver<Disk>);
+pub(crate) struct Space {
+    seen: watch::Receiver<Disk>,
+    used_beside_log: Arc<AtomicU64>,
+}
 
 impl Space {
     /// Measures once, then keeps measuring in a task until the node stops.
     pub(crate) async fn watch(env: &Env) -> Self {
         let (send, seen) = watch::channel(look(env).await.unwrap_or_default());
-        let task_env = env.clone();
+        let used_beside_log = Arc::<AtomicU64>::default();
+        let (task_env, used) = (env.clone(), used_beside_log.clone());
         env.tasks.spawn("space", async move {
-            keep_looking(&task_env, &send).await;
+            keep_looking(&task_env, &send, &used).await;
             Ok::<(), Fatal>(())
         });
-        Self(seen)
+        Self {
+            seen,
+            used_beside_log,
+        }
     }
 
     pub(crate) fn disk(&self) -> Disk {
-        *self.0.borrow()
+        *self.seen.borrow()
+    }
+
+    /// The volume's used bytes, without the log's file.
+    pub(crate) fn used_beside_log(&self) -> u64 {
+        self.used_beside_log.load(Relaxed)
     }
 
     /// Whether free space is below the reserve; false if unknown.
@@ -85,7 +102,7 @@ impl Space {
     /// The limit for a view taken now.
     pub(crate) fn hold(&self) -> Hold {
         Hold {
-            seen: self.0.clone(),
+            seen: self.seen.clone(),
             floor: floor(&self.disk()),
         }
     }
@@ -210,13 +227,18 @@ pub(crate) fn without_room(
     }
 }
 
-async fn keep_looking(env: &Env, send: &watch::Sender<Disk>) {
+async fn keep_looking(env: &Env, send: &watch::Sender<Disk>, used: &AtomicU64) {
     loop {
         tokio::select! {
             () = env.tick(EVERY) => {}
             () = env.tasks.stopping() => return,
         }
-        if let Some(disk) = look(env).await {
+        if let Some((disk, log_bytes)) = measure(env).await {
+            used.store(
+                disk.capacity_bytes
+                    .saturating_sub(disk.free_bytes + log_bytes),
+                Relaxed,
+            );
             send.send_replace(disk);
         }
     }
@@ -224,13 +246,25 @@ async fn keep_looking(env: &Env, send: &watch::Sender<Disk>) {
 
 /// Measures free space now; `None` if the system does not report it.
 pub(crate) async fn look(env: &Env) -> Option<Disk> {
+    measure(env).await.map(|(disk, _)| disk)
+}
+
+/// The volume, and the part of it that the log's file takes.
+async fn measure(env: &Env) -> Option<(Disk, u64)> {
     let disk = env.disk.clone();
-    match env.run_on(LaneId::Files, move || disk.space()).await {
-        Ok(Ok(space)) => Some(Disk {
-            capacity_bytes: space.capacity,
-            free_bytes: space.free,
-            reserve_bytes: limits::reserve(space.capacity),
-        }),
+    let read = move || {
+        disk.space()
+            .map(|space| (space, disk.allocated(FileName::Log).unwrap_or(0)))
+    };
+    match env.run_on(LaneId::Files, read).await {
+        Ok(Ok((space, log_bytes))) => {
+            let disk = Disk {
+                capacity_bytes: space.capacity,
+                free_bytes: space.free,
+                reserve_bytes: limits::reserve(space.capacity),
+            };
+            Some((disk, log_bytes))
+        }
         Ok(Err(error)) => {
             warn!(%error, "cannot read the volume's free space");
             None
