@@ -17,6 +17,7 @@ pub use canary::{CanaryInfo, CanaryList, InspectCanaries, MAX_CANARIES, StartCan
 pub use quota::{MAX_QUOTA, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage};
 pub use restore::{
     MAX_OMITTED_TIMERS, OfRestore, PartitionRestore, RestorePartition, RestorePhase,
+    check_restore_id,
 };
 pub use shrink::{Shrink, Shrunk};
 
@@ -52,6 +53,8 @@ pub mod path {
     pub const UNDO_RESTORE: &str = "/v1/admin/partitions/restore/undo";
     /// Takes [`OfRestore`](super::OfRestore), and deletes the replaced data.
     pub const DISCARD_UNDO: &str = "/v1/admin/partitions/restore/discard";
+    /// Takes [`OfRestore`](super::OfRestore), and keeps a restore that has not run from running.
+    pub const CANCEL_RESTORE: &str = "/v1/admin/partitions/restore/cancel";
     /// Takes [`Shrink`](super::Shrink).
     pub const SHRINK: &str = "/v1/admin/groups/shrink";
     /// Takes [`StartCanaries`](super::StartCanaries).

@@ -41,6 +41,8 @@ pub(crate) struct Coordinator {
     restorer: Arc<Restorer>,
     /// Held while groups are registered or removed.
     registering: tokio::sync::Mutex<()>,
+    /// Held while a partition is created in a group of this node's choice.
+    placing: tokio::sync::Mutex<()>,
 }
 
 impl Coordinator {
@@ -52,6 +54,7 @@ impl Coordinator {
             validator: Arc::new(Validator::new(group.clone())),
             restorer: Arc::new(Restorer::new(group.clone(), backups.clone())),
             registering: tokio::sync::Mutex::default(),
+            placing: tokio::sync::Mutex::default(),
             group: group.clone(),
         }
     }

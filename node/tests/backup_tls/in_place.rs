@@ -77,6 +77,11 @@ fn a_partition_is_rolled_back_once_and_the_restore_is_undone() {
         &["--time", &doomed, "--without-timer=mail"],
         "no timer 'mail'",
     );
+    restore_fails(&site, node, &["--time=2999-01-01T00:00:00Z"], "future");
+    let cancel = |id| node.post(path::CANCEL_RESTORE, json!({ "name": "acme", "id": id }));
+    assert_eq!(cancel("late").unwrap()["phase"], "cancelled");
+    assert!(cancel("").is_err());
+    restore_fails(&site, node, &["--time", &doomed, "--id=late"], "cancelled");
     assert_eq!(count(node, "acme"), 1);
 
     let flags = ["--time", &doomed, "--without-timer=purge"];
@@ -102,6 +107,7 @@ fn a_partition_is_rolled_back_once_and_the_restore_is_undone() {
     assert_eq!((count(node, "acme"), undo_bytes()), (json!(1), json!(0)));
 
     let again = restore(&site, node, &["--time", &doomed, "--id=again"]);
+    assert_eq!(cancel("again").unwrap()["phase"], "completed");
     assert!(
         again["warnings"][0].to_string().contains("timer 'purge'"),
         "{again}"

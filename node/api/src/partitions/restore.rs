@@ -25,13 +25,13 @@ pub struct RestorePartition {
     pub without_timers: Vec<String>,
 }
 
-/// Names a restore that has run, to undo it or to discard the data that it replaced.
+/// Names a restore, to undo or cancel it, or to discard the data that it replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct OfRestore {
     /// The partition.
     pub name: String,
-    /// The restore; by default the partition's last.
+    /// The restore; by default the partition's last. Required for a cancellation.
     #[serde(default)]
     pub id: Option<String>,
 }
@@ -53,6 +53,8 @@ pub enum RestorePhase {
     Undone,
     /// Nothing was changed. After ten seconds, the same request starts another attempt.
     Failed,
+    /// It has not run, and never will.
+    Cancelled,
 }
 
 /// The state of a restore.
@@ -87,12 +89,7 @@ impl RestorePartition {
     /// # Errors
     /// A message that names the field and its limit.
     pub fn check(&self) -> Result<(), String> {
-        let printable = self.id.bytes().all(|byte| byte.is_ascii_graphic());
-        if !printable || !(1..=MAX_RESTORE_ID_BYTES).contains(&self.id.len()) {
-            return Err(format!(
-                "the id of a restore must be 1 to {MAX_RESTORE_ID_BYTES} printable ASCII characters without spaces"
-            ));
-        }
+        check_restore_id(&self.id)?;
         if self.without_timers.len() > MAX_OMITTED_TIMERS {
             return Err(format!(
                 "a restore can leave out at most {MAX_OMITTED_TIMERS} timers"
@@ -100,4 +97,18 @@ impl RestorePartition {
         }
         Ok(())
     }
+}
+
+/// Checks the id of a restore.
+///
+/// # Errors
+/// A message that states the limits.
+pub fn check_restore_id(id: &str) -> Result<(), String> {
+    let printable = id.bytes().all(|byte| byte.is_ascii_graphic());
+    if !printable || !(1..=MAX_RESTORE_ID_BYTES).contains(&id.len()) {
+        return Err(format!(
+            "the id of a restore must be 1 to {MAX_RESTORE_ID_BYTES} printable ASCII characters without spaces"
+        ));
+    }
+    Ok(())
 }

@@ -93,6 +93,9 @@ fn summary(args: &RestoreArgs, result: &PartitionRestore) -> Result<String, Stri
             "partition {name} is unchanged: {}",
             result.error.as_deref().unwrap_or_default()
         )),
+        RestorePhase::Cancelled => Err(format!(
+            "partition {name} is unchanged, because restore {id} was cancelled; add a new --id"
+        )),
         RestorePhase::Completed if result.changed => Ok(format!(
             "Partition {name} is restored to {time}. The replaced data is kept for --undo."
         )),

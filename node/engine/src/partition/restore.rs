@@ -47,6 +47,8 @@ pub enum Change {
     Undo,
     /// Drop the staged copy or the replaced data.
     Discard,
+    /// Drop the staged copy, and never run the restore. It has no effect on one that has run.
+    Cancel,
 }
 
 /// A partition's restores, stored as JSON.
@@ -55,6 +57,8 @@ pub enum Change {
 pub struct Record {
     /// The restores that have run, oldest first.
     pub history: Vec<Past>,
+    /// The ids of the cancelled restores, oldest first.
+    cancelled: Vec<String>,
     /// The copy for a restore that has not run yet.
     pub staged: Option<Spare>,
     /// The data that the last restore replaced.
@@ -113,6 +117,11 @@ impl Record {
         self.history.iter().find(|past| past.id == id)
     }
 
+    /// Whether the restore with this id was cancelled.
+    pub fn is_cancelled(&self, id: &str) -> bool {
+        self.cancelled.iter().any(|cancelled| cancelled == id)
+    }
+
     /// The size of the staged and the replaced data.
     pub fn spare_bytes(&self) -> u64 {
         self.spares().map(|spare| spare.bytes).sum()
@@ -164,6 +173,16 @@ impl Step<'_> {
                 true
             }
             (_, Some(_)) => false,
+            (Change::Cancel, None) => {
+                record.staged.take_if(|spare| spare.id == id);
+                if !old.is_cancelled(id) {
+                    remember(&mut record.cancelled, id.to_owned());
+                }
+                false
+            }
+            (_, None) if old.is_cancelled(id) => {
+                return Err(busy(partition, "has cancelled this restore"));
+            }
             (_, None) => self.prepare(&mut record, partition, id, change)?,
         };
         if record != old {
@@ -214,9 +233,7 @@ impl Step<'_> {
                     source: spare.source.clone(),
                     undone: false,
                 };
-                record.history.push(past);
-                let excess = record.history.len().saturating_sub(HISTORY);
-                record.history.drain(..excess);
+                remember(&mut record.history, past);
                 record.kept = record.staged.take();
                 return Ok(true);
             }
@@ -256,6 +273,11 @@ impl Step<'_> {
         self.patch
             .put(Space::Meta, partition.prefixed(Space::Meta, KEY), json);
     }
+}
+
+fn remember<T>(list: &mut Vec<T>, item: T) {
+    list.push(item);
+    list.drain(..list.len().saturating_sub(HISTORY));
 }
 
 fn undo(record: &mut Record, partition: &Partition, id: &str) -> Result<(), CallError> {

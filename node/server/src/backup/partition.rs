@@ -1,6 +1,6 @@
 //! Finds a named partition's state at a time in its own cluster's archive.
 
-use anyhow::{Result, anyhow, bail};
+use anyhow::{Result, anyhow, bail, ensure};
 use flower_api::backup::Restored;
 use flower_api::backup::Target;
 use flower_engine::partition::{Partition, catalog::State};
@@ -35,6 +35,13 @@ impl Backups {
     ) -> Result<Archived> {
         let archive = self.archive().map_err(|problem| anyhow!(problem.detail))?;
         let (env, consensus) = (&archive.env, &archive.consensus);
+        let now_ms = env.clock.wall_ms();
+        ensure!(
+            at_ms <= now_ms,
+            "{} is in the future; the time is now {}",
+            format_time(at_ms),
+            format_time(now_ms)
+        );
         let (root, cluster) = (archive.root().await?.patient(), archive.cluster()?);
         let own = consensus.me().group;
         let others = catalog::groups(&root, &cluster).await?.into_iter();

@@ -205,9 +205,6 @@ fn unreachable(
     windows.truncate(5);
     match windows.is_empty() {
         true => why,
-        false => format!(
-            "{why}; choose a time or revision from {}",
-            windows.join(" or ")
-        ),
+        false => format!("{why}; choose a point from {}", windows.join(" or ")),
     }
 }

@@ -6,7 +6,7 @@ use flower_api::{
     GroupId, PartitionId, Revision,
     partitions::{
         Create, Delete, Move, PartitionRestore, Placement, Quota, QuotaSet, SetQuota, TenantInfo,
-        TenantList, code,
+        TenantList, check_restore_id, code,
     },
     wire::{self, Problem},
 };
@@ -38,6 +38,11 @@ pub(crate) struct Placements<'a> {
 
 impl Placements<'_> {
     pub(crate) async fn create(&self, call: Create, deadline: Mono) -> Result<Placement> {
+        // Concurrent creations would all find the same group emptiest.
+        let _turn = match call.group.is_none() && self.cluster.all_groups()?.len() > 1 {
+            true => Some(self.cluster.placing.lock().await),
+            false => None,
+        };
         match self.try_create(&call, deadline).await {
             // The name was reserved in a group that has been closed since.
             Err(problem) if problem.code == code::GROUP_CLOSED => {
@@ -242,8 +247,10 @@ impl Placements<'_> {
                 "the default partition '_' cannot be restored in place; restore the cluster, or export it with `flower restore --export`",
             ));
         }
-        if let RestoreAction::Run(call) = &action {
-            call.check().map_err(malformed)?;
+        match &action {
+            RestoreAction::Run(call) => call.check().map_err(malformed)?,
+            RestoreAction::Cancel(id) => check_restore_id(id).map_err(malformed)?,
+            RestoreAction::Undo(_) | RestoreAction::Discard(_) => {}
         }
         let group = self.cluster.holder(&partition, deadline).await?;
         self.cluster

@@ -46,6 +46,7 @@ pub(crate) enum Action {
     /// The id defaults to the last restore's.
     Undo(Option<String>),
     Discard(Option<String>),
+    Cancel(String),
 }
 
 pub(super) struct Restorer {
@@ -85,6 +86,7 @@ impl Restorer {
                         )));
                     }
                     Some(_) => (call.id.clone(), None),
+                    None if record.is_cancelled(&call.id) => (call.id.clone(), None),
                     None if staged
                         .is_some_and(|s| s.sealed && s.id == call.id && s.source == source) =>
                     {
@@ -116,6 +118,10 @@ impl Restorer {
                     known.ok_or_else(|| restore::unknown(partition, id.map(String::as_str)))?;
                 (id.clone(), is_stored.then_some(Change::Discard))
             }
+            Action::Cancel(id) => {
+                let is_open = record.past(id).is_none() && !record.is_cancelled(id);
+                (id.clone(), is_open.then_some(Change::Cancel))
+            }
         };
         let changed = change.is_some();
         if let Some(change) = change {
@@ -123,10 +129,11 @@ impl Restorer {
             self.step(partition, &id, change).await?;
         }
         let (record, state) = self.read(partition, deadline).await?;
-        Ok(PartitionRestore {
-            changed,
-            ..describe(partition, &id, &record, &state)
-        })
+        let state = describe(partition, &id, &record, &state);
+        // A cancellation may have lost the race with the exchange.
+        let is_cancel = matches!(action, Action::Cancel(_));
+        let changed = changed && (!is_cancel || state.phase == RestorePhase::Cancelled);
+        Ok(PartitionRestore { changed, ..state })
     }
 
     async fn read(&self, partition: &Partition, deadline: Mono) -> Result<(Record, State)> {
@@ -315,10 +322,12 @@ fn describe(partition: &Partition, id: &str, record: &Record, state: &State) -> 
     let kept = record.kept.as_ref().filter(|spare| spare.id == id);
     let swapping = kept.is_some() && *state == State::Swapping;
     let undone = record.past(id).map(|past| past.undone);
+    let is_cancelled = record.is_cancelled(id);
     PartitionRestore {
         name: PartitionId(partition.to_string()),
         id: id.to_owned(),
         phase: match (undone, swapping) {
+            (None, _) if is_cancelled => RestorePhase::Cancelled,
             (None, _) => RestorePhase::Failed,
             (Some(false), true) => RestorePhase::Swapping,
             (Some(false), false) => RestorePhase::Completed,
@@ -329,8 +338,7 @@ fn describe(partition: &Partition, id: &str, record: &Record, state: &State) -> 
         undoable: kept.is_some() && undone == Some(false),
         done_bytes: 0,
         total_bytes: 0,
-        error: undone
-            .is_none()
+        error: (undone.is_none() && !is_cancelled)
             .then(|| "its staged copy was discarded".to_owned()),
         warnings: kept
             .filter(|_| undone == Some(false))

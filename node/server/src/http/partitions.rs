@@ -41,6 +41,10 @@ pub(super) fn routes() -> Router<Front> {
         .route(path::RESTORE, post(restore))
         .route(path::UNDO_RESTORE, of_restore(RestoreAction::Undo))
         .route(path::DISCARD_UNDO, of_restore(RestoreAction::Discard))
+        .route(
+            path::CANCEL_RESTORE,
+            of_restore(|id| RestoreAction::Cancel(id.unwrap_or_default())),
+        )
         .route(path::INSPECT_CANARIES, post(inspect_canaries))
         .route(path::STOP_CANARIES, post(stop_canaries))
         .route(path::GROUPS, get(groups))

@@ -268,7 +268,9 @@ impl Meters {
 }
 
 fn exceeded(code: &str, advice: String) -> Box<Problem> {
-    let detail = format!("{advice}, or raise the quota with `flower partition quota`");
+    let detail = format!(
+        "{advice}, or raise the quota in its FlowerPartition or with `flower partition quota`"
+    );
     Box::new(Problem::new(429, code, "Quota exceeded", detail).retryable())
 }
 

@@ -211,3 +211,27 @@ fn discarding_and_deleting_leave_no_replaced_data() {
         assert!(!step(&mut live, "r", Change::Undo));
     }
 }
+
+#[test]
+fn a_cancelled_restore_never_runs_and_leaves_the_last_undo() {
+    let (old, mut live) = (one_row("old", 1), one_row("live", 2));
+    let before = data(&live, "a");
+    stage(&mut live, "ran", 10, &old);
+    assert!(step(&mut live, "ran", Change::Swap));
+    settle(&mut live);
+    stage(&mut live, "late", 20, &one_row("other", 3));
+    for id in ["late", "late", "ran"] {
+        assert!(step(&mut live, id, Change::Cancel));
+    }
+    for refused in [Change::Swap, Change::Begin(String::new())] {
+        assert!(!step(&mut live, "late", refused));
+    }
+    settle(&mut live);
+    assert_eq!(
+        (data(&live, "a"), spare_records(&live)),
+        (data(&old, "a"), 1)
+    );
+    assert!(step(&mut live, "ran", Change::Undo));
+    settle(&mut live);
+    assert_eq!(data(&live, "a"), before);
+}

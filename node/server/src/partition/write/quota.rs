@@ -86,7 +86,8 @@ impl StorageCheck {
             let stored = after.saturating_add_signed(-growth);
             let detail = format!(
                 "partition '{partition}' stores {stored} bytes and this write adds {growth}, but \
-                 its quota is {limit}. Delete data, or raise the quota with `flower partition quota`"
+                 its quota is {limit}. Delete data, or raise the quota in its FlowerPartition \
+                 or with `flower partition quota`"
             );
             Problem {
                 data: Some(json!({ "storedBytes": stored, "addedBytes": growth, "quota": limit })),
