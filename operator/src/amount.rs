@@ -29,6 +29,10 @@ impl Amount {
     pub fn bytes(&self) -> Option<u64> {
         u64::try_from(self.milli()?.div_ceil(1_000)).ok()
     }
+    /// Like [`Self::bytes`], but `None` for a size such as `500m`, which is a mistyped `500M`.
+    pub(crate) fn plausible_bytes(&self) -> Option<u64> {
+        self.bytes().filter(|_| !self.0.ends_with(['m', 'u', 'n']))
+    }
     /// Converts to the Kubernetes API type.
     pub fn quantity(&self) -> Quantity {
         Quantity(self.0.clone())

@@ -7,6 +7,7 @@ use flower_api::{
     partitions::{CanaryList, InspectCanaries, StartCanaries, code, path},
     wire,
 };
+use futures::future::join_all;
 use k8s_openapi::{apimachinery::pkg::apis::meta::v1::Time, jiff::Timestamp};
 
 use super::{
@@ -218,13 +219,17 @@ impl<'a> Rollout<'a> {
     /// Begins or judges the canary phase.
     async fn check(&self, leader: &Leader, state: &mut Option<AppRolloutStatus>) -> Option<Hold> {
         let (hash, policy) = self.wanted.zip(self.policy.as_ref())?;
-        let partitions = policy.partitions.clone();
-        let list: CanaryList = match leader
-            .post(path::INSPECT_CANARIES, InspectCanaries { partitions })
-            .await
-        {
+        let list = match inspect(leader, &policy.partitions).await {
             Ok(list) => list,
-            Err(error) => return self.obstacle(hash, error),
+            Err(error) => {
+                if let Some(state) = state
+                    && let Verdict::Failed(why) = self.judge_reachable(leader, policy, state).await
+                {
+                    (state.phase, state.failure) = (AppPhase::RolledBack, Some(why));
+                    return None;
+                }
+                return self.obstacle(hash, error);
+            }
         };
         let Some(state) = state else {
             *state = Some(AppRolloutStatus {
@@ -257,8 +262,25 @@ impl<'a> Rollout<'a> {
         None
     }
 
+    /// A canary that is gone or unreachable must not keep a bad bundle in the others.
+    async fn judge_reachable(
+        &self,
+        leader: &Leader,
+        policy: &AppPolicy,
+        state: &AppRolloutStatus,
+    ) -> Verdict {
+        let requests = policy.partitions.chunks(1).map(|one| inspect(leader, one));
+        let lists = join_all(requests).await.into_iter().flatten();
+        let partitions: Vec<_> = lists.flat_map(|list| list.partitions).collect();
+        app_canary::judge(&mut state.clone(), policy, &partitions, self.now)
+    }
+
     /// The hold for a failed request. A bundle that is at fault counts as refused.
     fn obstacle(&self, hash: &str, error: AdminError) -> Option<Hold> {
+        let detail = match &error {
+            AdminError::Refused(problem) => problem.detail.clone(),
+            _ => error.to_string(),
+        };
         let refusal = match error.code() {
             _ if is_unsupported(&error) => {
                 let message = "the running version does not support spec.rollout.app; upgrade spec.image, or remove that field";
@@ -266,12 +288,12 @@ impl<'a> Rollout<'a> {
             }
             Some(wire::code::UNKNOWN_PARTITION | wire::code::MALFORMED) => {
                 let message = format!(
-                    "bundle {hash:.12} cannot be checked; correct spec.rollout.app.partitions: {error}"
+                    "bundle {hash:.12} cannot be checked; correct spec.rollout.app.partitions: {detail}"
                 );
                 return Some(Hold::new(Reason::CanaryBlocked, message));
             }
             Some(code::REJECTED) => {
-                format!("{PARTITIONS_REJECTED}; fix them, or set spec.app.allowPartial: {error}")
+                format!("{PARTITIONS_REJECTED}; fix them, or set spec.app.allowPartial: {detail}")
             }
             Some(admin::code::BAD_BUNDLE | wire::code::TOO_LARGE) => error.to_string(),
             _ => return Some(waiting(hash, &error.to_string())),
@@ -280,6 +302,12 @@ impl<'a> Rollout<'a> {
             .refuse(&self.groups[0].cluster.uid, hash, None, &refusal);
         None
     }
+}
+
+async fn inspect(leader: &Leader, names: &[String]) -> Result<CanaryList, AdminError> {
+    let partitions = names.to_vec();
+    let call = InspectCanaries { partitions };
+    leader.post(path::INSPECT_CANARIES, call).await
 }
 
 fn waiting(hash: &str, why: &str) -> Hold {

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     amount::Amount,
-    crd::restore::FlowerRestore,
+    crd::restore::{FlowerRestore, RestoreStage},
     crd::{
         FlowerCluster, WhenDeleted,
         partition::{DeletionPolicy, FlowerPartition},
@@ -280,8 +280,14 @@ pub fn partition(live: Option<&FlowerPartition>, wanted: &FlowerPartition) -> Ve
         }
         _ => {}
     }
+    if live.is_none() {
+        effects.add(
+            Info,
+            "an adopted partition gets exactly the quotas in spec.quota, and loses any others",
+        );
+    }
     let limit = spec.quota.stored_bytes.as_ref();
-    match limit.map(Amount::bytes) {
+    match limit.map(Amount::plausible_bytes) {
         Some(None) => effects.add(
             Refused,
             "spec.quota.storedBytes is not a size such as 500Mi",
@@ -311,7 +317,16 @@ pub fn restore(live: Option<&FlowerRestore>, wanted: &FlowerRestore) -> Vec<Effe
         &spec.partition_name,
         live.map(|one| one.spec.clone()).unwrap_or_default(),
     );
+    let status = live.and_then(|one| one.status.clone()).unwrap_or_default();
     let replaces = match (spec.undo, live) {
+        (true, _) if status.phase == RestoreStage::Completed && !status.undoable => {
+            effects.add(
+                Refused,
+                "the replaced data is gone, so the restore cannot be undone",
+            );
+            None
+        }
+        (true, _) if matches!(status.phase, RestoreStage::Failed | RestoreStage::Cancelled) => None,
         (true, _) if !old.undo => Some(format!(
             "drops the writes to partition '{name}' since the restore"
         )),

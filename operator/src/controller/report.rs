@@ -126,7 +126,12 @@ impl<'a> Trouble<'a> {
         let conditions = &status.conditions;
         let found = conditions.iter().find(|one| one.type_ == app)?;
         let reason = Reason::parse(&found.reason)?;
-        let expected = [Reason::Deployed, Reason::Deploying, Reason::Building];
+        let expected = [
+            Reason::Deployed,
+            Reason::Deploying,
+            Reason::Building,
+            Reason::CheckingApp,
+        ];
         (!expected.contains(&reason)).then(|| Self {
             reason,
             message: &found.message,

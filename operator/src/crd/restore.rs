@@ -74,8 +74,10 @@ pub enum RestoreStage {
     Completed,
     /// The partition is paused while it gets the replaced data back.
     Undoing,
-    /// The restore has no effect any more.
+    /// The partition has the replaced data again.
     Undone,
+    /// `undo` was set before it ran.
+    Cancelled,
     /// It changed nothing and is not retried.
     Failed,
 }
@@ -91,7 +93,7 @@ pub struct FlowerRestoreStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
-    /// Pending, Preparing, Swapping, Completed, Undoing, Undone or Failed.
+    /// Pending, Preparing, Swapping, Completed, Undoing, Undone, Cancelled or Failed.
     #[serde(default)]
     pub phase: RestoreStage,
     /// Progress, the result, or the reason for waiting or failing.
@@ -100,7 +102,7 @@ pub struct FlowerRestoreStatus {
     /// ID of the database in which the restore began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<ClusterId>,
-    /// Whether the replaced data was kept. A later restore of the partition drops it.
+    /// Whether the replaced data is kept. A later restore of the partition drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undoable: bool,
     /// Consequences that need attention, such as timers that ran again.

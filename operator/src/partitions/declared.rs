@@ -171,7 +171,7 @@ impl Tenant {
     pub fn quota(&self) -> Result<Quota, String> {
         let spec = &self.spec.quota;
         let bytes = |amount: &Amount| {
-            let bytes = amount.bytes().filter(|bytes| *bytes <= MAX_QUOTA);
+            let bytes = amount.plausible_bytes().filter(|bytes| *bytes <= MAX_QUOTA);
             bytes.ok_or_else(|| {
                 format!(
                     "spec.quota.storedBytes '{amount}' is invalid; use a quantity from 0 to 7Pi, such as 500Mi"

@@ -151,7 +151,13 @@ impl<'a> Planner<'a> {
             return self.outage(tenant, Reconciling(Reason::GroupUnavailable, message));
         }
         let group = tenant.spec.group;
-        match group.and_then(|group| self.unusable(group, listing)) {
+        // The first tenants of a new cluster would otherwise all go to group 0.
+        let is_first = listing.partitions.len() <= 1;
+        let last = self
+            .cluster
+            .map(|one| GroupId(one.groups.saturating_sub(1)));
+        let needed = group.or(last.filter(|_| is_first));
+        match needed.and_then(|group| self.unusable(group, listing)) {
             Some(why) => Step::Report(why),
             None => Step::Act(Action::Create(group, quota)),
         }

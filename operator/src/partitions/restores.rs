@@ -1,5 +1,6 @@
 //! The FlowerRestore controller. The nodes remember each restore under the object's name and time,
-//! so repeating a request is safe, even for an object that was deleted and applied again.
+//! also a failed or cancelled one, so repeating a request is safe, even for an object that was
+//! deleted and applied again.
 
 mod progress;
 
@@ -17,7 +18,7 @@ use kube::{
     runtime::{
         WatchStreamExt, applier,
         controller::{self, Action},
-        reflector::{self, ObjectRef},
+        reflector::{self, ObjectRef, Store},
         watcher::{self, watcher},
     },
 };
@@ -50,7 +51,8 @@ pub(super) async fn run(ctx: &Arc<Ctx>, namespace: Option<&str>) -> Infallible {
             .reflect(writer)
             .applied_objects()
             .map_ok(|restore| ObjectRef::from_obj(&restore));
-        let pass = |restore, ctx| Box::pin(reconcile(restore, ctx));
+        let all = store.clone();
+        let pass = |restore, ctx| Box::pin(reconcile(restore, all.clone(), ctx));
         let config = controller::Config::default().concurrency(CONCURRENCY);
         let results = applier(pass, retry, Arc::clone(ctx), store, queue, config);
         results
@@ -64,7 +66,11 @@ pub(super) async fn run(ctx: &Arc<Ctx>, namespace: Option<&str>) -> Infallible {
     }
 }
 
-async fn reconcile(restore: Arc<FlowerRestore>, ctx: Arc<Ctx>) -> Result<Action, Error> {
+async fn reconcile(
+    restore: Arc<FlowerRestore>,
+    all: Store<FlowerRestore>,
+    ctx: Arc<Ctx>,
+) -> Result<Action, Error> {
     let (old, generation) = (
         restore.status.clone().unwrap_or_default(),
         restore.metadata.generation,
@@ -81,12 +87,37 @@ async fn reconcile(restore: Arc<FlowerRestore>, ctx: Arc<Ctx>) -> Result<Action,
         writes: Arc::new(Semaphore::new(1)),
     };
     let mut status = old.clone();
-    let progress = match progress::request(&restore.spec, &status) {
-        Some(request) => advance(&objects, &restore, request, &mut status).await?,
-        None => progress::of_phase(&restore.spec, &status),
+    let (request, all) = (progress::request(&restore.spec, &status), all.state());
+    let is_new = request == Some(Request::Restore) && status.phase == RestoreStage::Pending;
+    let progress = match (progress::wait_for_turn(&restore, &all), request) {
+        (Some(waiting), _) if is_new => waiting,
+        (_, Some(request)) => advance(&objects, &restore, request, &mut status).await?,
+        (_, None) => progress::of_phase(&restore.spec, &status),
     };
-    let done = progress::result(&status);
-    status.message = Some(match &progress {
+    if status.undoable && !old.undoable {
+        for other in all.iter().filter(|one| progress::supersedes(&restore, one)) {
+            let mut status = other.status.clone().unwrap_or_default();
+            status.undoable = false;
+            report(&objects, other, status, &Progress::Done).await?;
+        }
+    }
+    report(&objects, &restore, status, &progress).await?;
+    Ok(match progress {
+        Progress::Reconciling(Reason::Restoring, _) => Action::requeue(ctx.settings.poll),
+        Progress::Reconciling(..) => Action::requeue(ctx.settings.resync),
+        _ => Action::await_change(),
+    })
+}
+
+/// Writes the status, if it has changed.
+async fn report(
+    objects: &Objects,
+    restore: &FlowerRestore,
+    mut status: FlowerRestoreStatus,
+    progress: &Progress,
+) -> Result<(), Error> {
+    let (done, generation) = (progress::result(&status), restore.metadata.generation);
+    status.message = Some(match progress {
         Progress::Done => done.to_owned(),
         Progress::Reconciling(_, message) | Progress::Stalled(_, message) => message.clone(),
     });
@@ -95,27 +126,22 @@ async fn reconcile(restore: Arc<FlowerRestore>, ctx: Arc<Ctx>) -> Result<Action,
         done,
         &mut status.conditions,
         generation.unwrap_or_default(),
-        (ctx.now)(),
+        (objects.ctx.now)(),
     );
-    let next = match progress {
-        Progress::Reconciling(Reason::Restoring, _) => Action::requeue(ctx.settings.poll),
-        Progress::Reconciling(..) => Action::requeue(ctx.settings.resync),
-        _ => Action::await_change(),
-    };
-    if status != old {
-        let (name, status) = (restore.name_any(), Some(status));
-        let updated = FlowerRestore {
-            status,
-            ..(*restore).clone()
-        };
-        let (api, params) = (objects.api::<FlowerRestore>(), PostParams::default());
-        let written = api.replace_status(&name, &params, &updated).await;
-        written.map_err(Error::kube(
-            "writing the status of",
-            format!("FlowerRestore {name}"),
-        ))?;
+    if restore.status.as_ref() == Some(&status) {
+        return Ok(());
     }
-    Ok(next)
+    let (name, status) = (restore.name_any(), Some(status));
+    let updated = FlowerRestore {
+        status,
+        ..restore.clone()
+    };
+    let (api, params) = (objects.api::<FlowerRestore>(), PostParams::default());
+    let written = api.replace_status(&name, &params, &updated).await;
+    written.map(drop).map_err(Error::kube(
+        "writing the status of",
+        format!("FlowerRestore {name}"),
+    ))
 }
 
 /// Sends one request to the cluster, if it can take one.
@@ -155,6 +181,15 @@ async fn advance(
         response.as_ref().is_ok_and(|state| state.changed),
     );
     let progress = progress::record(spec, request, response, status);
+    // The cause may pass, and a copy of this object must not then roll the partition back.
+    if status.phase == RestoreStage::Failed
+        && let Err(error) = send(&client, restore, Request::Cancel, time_ms).await
+        && progress::is_transient(&error)
+    {
+        status.phase = before;
+        let message = format!("it has failed, but cannot be cancelled yet: {error}");
+        return Ok(Progress::Reconciling(Reason::Restoring, message));
+    }
     let (subject, events) = (objects.subject(cluster), &objects.ctx.events);
     let about = format!(
         "FlowerRestore {} of partition '{}'",
@@ -193,6 +228,7 @@ async fn send(
     let path = match request {
         Request::Undo => path::UNDO_RESTORE,
         Request::Discard => path::DISCARD_UNDO,
+        Request::Cancel => path::CANCEL_RESTORE,
         Request::Restore => {
             let call = RestorePartition {
                 name,

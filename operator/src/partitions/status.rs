@@ -10,7 +10,7 @@ use crate::{
     crd::partition::{FlowerPartitionStatus, TenantState},
 };
 
-/// A change of the stored bytes is reported only if it exceeds both this and a tenth.
+/// A change of the stored bytes is reported if it exceeds both this and a tenth, or involves zero.
 const SIZE_NOISE: u64 = 1_024;
 
 /// A status that differs from the stored one.
@@ -41,8 +41,9 @@ pub(super) fn update(
     let otherwise_same = status == *old;
     let bytes = found.and_then(|found| found.usage?.stored_bytes);
     let bytes = bytes.filter(|bytes| {
-        old.stored_bytes
-            .is_none_or(|old| old.abs_diff(*bytes) > SIZE_NOISE.max(old / 10))
+        old.stored_bytes.is_none_or(|old| {
+            old.abs_diff(*bytes) > SIZE_NOISE.max(old / 10) || (old == 0) != (*bytes == 0)
+        })
     });
     if let Some(bytes) = bytes {
         status.stored_bytes = Some(bytes);

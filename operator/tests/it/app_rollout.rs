@@ -149,3 +149,25 @@ async fn a_bundle_that_cannot_be_checked_is_not_deployed() {
         assert_eq!(bundles(&fleet), "first, none");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_canary_does_not_keep_a_bad_bundle_in_the_others() {
+    let mut fleet = with_canary().await;
+    fleet.create("alpha", 0, 1);
+    let names = json!(["alpha", "beta"]);
+    fleet
+        .world
+        .edit(|spec| spec["rollout"]["app"]["partitions"] = names);
+    fleet.world.bundle("broken");
+    for _ in 0..10 {
+        if bundles(&fleet) == "first, none" {
+            fleet.run(2).await;
+        }
+    }
+    assert_eq!(bundles(&fleet), "first, broken");
+    assert!(fleet.notes("RolledBack").is_empty());
+    fleet.catalog.lock().partitions.remove("alpha");
+    fleet.run(20).await;
+    assert_app(&fleet, "partition 'beta' rose from 1% to 50%");
+    assert_eq!(bundles(&fleet), "first, none");
+}

@@ -134,14 +134,16 @@ async fn bad_input_gets_a_condition_and_changes_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_partition_waits_for_a_group_that_is_being_added() {
-    let mut fleet = Fleet::with_groups(1).await;
-    fleet.world.add_group();
-    fleet.declare("acme", json!({ "group": 1 }));
-    wait(2).await;
-    assert_eq!(fleet.summary("acme"), "Pending WaitingForGroups");
-    fleet.world.settle().await;
-    wait(2).await;
-    assert_eq!(fleet.summary("acme"), READY);
+    for spec in [json!({ "group": 1 }), json!({})] {
+        let mut fleet = Fleet::with_groups(1).await;
+        fleet.world.add_group();
+        fleet.declare("acme", spec);
+        wait(2).await;
+        assert_eq!(fleet.summary("acme"), "Pending WaitingForGroups");
+        fleet.world.settle().await;
+        wait(2).await;
+        assert_eq!(fleet.summary("acme"), READY);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,6 +4,7 @@ use flower_operator::controller::preview::{
     self,
     EffectKind::{self, *},
 };
+use flower_operator::crd::restore::FlowerRestore;
 use serde_json::{Value, json};
 
 use super::support::{flower_cluster, world::World};
@@ -96,6 +97,7 @@ fn a_partition_change_shows_moves_and_full_quotas() {
             json!({ "quota": { "storedBytes": "1Ki" } }),
             vec![Disruption],
         ),
+        (json!({ "quota": { "storedBytes": "500m" } }), vec![Refused]),
         (json!({ "deletionPolicy": "Delete" }), vec![DataAtRisk]),
     ] {
         let effects = preview::partition(Some(&partition(json!({}))), &partition(spec));
@@ -109,11 +111,16 @@ fn a_restore_and_its_undo_put_data_at_risk() {
         let spec = json!({ "clusterName": "db", "partitionName": "acme", "time": "2026-03-01T09:30:00Z", field: true });
         serde_json::from_value(json!({ "metadata": { "name": "oops" }, "spec": spec })).unwrap()
     };
-    let plain = restore("other");
+    let plain: FlowerRestore = restore("other");
+    let superseded = FlowerRestore {
+        status: serde_json::from_value(json!({ "phase": "Completed" })).unwrap(),
+        ..plain.clone()
+    };
     for (live, field, expected) in [
         (None, "other", vec![DataAtRisk, Disruption]),
         (Some(&plain), "other", vec![]),
         (Some(&plain), "undo", vec![DataAtRisk, Disruption]),
+        (Some(&superseded), "undo", vec![Refused]),
         (Some(&plain), "discardUndo", vec![DataAtRisk]),
     ] {
         assert_eq!(

@@ -8,6 +8,10 @@ pub const KEY: &str = "flowerdb.dev/v1alpha1/namespaces/shop/flowerrestores/oops
 
 /// Creates the FlowerRestore, with changes to its spec.
 pub fn declare(fleet: &Fleet, changes: Value) {
+    declare_as(fleet, "oops", changes);
+}
+
+fn declare_as(fleet: &Fleet, name: &str, changes: Value) {
     let mut spec =
         json!({ "clusterName": "orders", "partitionName": "acme", "time": "2026-03-01T09:30:00Z" });
     spec.as_object_mut()
@@ -15,9 +19,9 @@ pub fn declare(fleet: &Fleet, changes: Value) {
         .extend(changes.as_object().unwrap().clone());
     let object = json!({
         "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerRestore",
-        "metadata": { "name": "oops", "namespace": "shop" }, "spec": spec,
+        "metadata": { "name": name, "namespace": "shop" }, "spec": spec,
     });
-    fleet.world.api.put(KEY, object);
+    fleet.world.api.put(&KEY.replace("oops", name), object);
 }
 
 pub async fn with_tenant() -> Fleet {
@@ -89,7 +93,7 @@ async fn bad_input_changes_nothing() {
             "Failed RestoreFailed",
         ),
         (json!({ "time": "yesterday" }), "Failed RestoreFailed"),
-        (json!({ "undo": true }), "Undone AsDesired"),
+        (json!({ "undo": true }), "Cancelled AsDesired"),
     ] {
         let fleet = with_tenant().await;
         declare(&fleet, changes.clone());
@@ -106,4 +110,42 @@ async fn a_restore_waits_for_a_paused_cluster() {
     assert_eq!(summary(&fleet).await, "Pending Paused");
     fleet.world.edit(|spec| spec["paused"] = json!(false));
     assert_eq!(summary(&fleet).await, "Completed AsDesired");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_or_cancelled_restore_does_not_run_when_it_is_applied_again() {
+    for (undo, expected) in [
+        (false, "Failed RestoreFailed"),
+        (true, "Cancelled AsDesired"),
+    ] {
+        let fleet = with_tenant().await;
+        fleet.catalog.lock().operations.store_is_down = true;
+        declare(&fleet, json!({ "undo": undo }));
+        assert_eq!(summary(&fleet).await, expected);
+        fleet.catalog.lock().operations.store_is_down = false;
+        fleet.world.delete(KEY);
+        declare(&fleet, json!({}));
+        assert_eq!(summary(&fleet).await, "Failed RestoreFailed");
+        assert_eq!(fleet.calls(), [""; 0]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_restores_of_a_partition_run_in_order_and_only_the_last_offers_an_undo() {
+    let fleet = with_tenant().await;
+    let names = ["a", "b", "c"];
+    for name in names {
+        declare_as(&fleet, name, json!({}));
+    }
+    wait(120).await;
+    let statuses = names.map(|name| {
+        let status = fleet.world.api.get(&KEY.replace("oops", name)).unwrap()["status"].take();
+        format!("{} {}", status["phase"], status["undoable"]).replace('"', "")
+    });
+    assert_eq!(
+        statuses,
+        ["Completed null", "Completed null", "Completed true"]
+    );
+    let last = fleet.catalog.lock().operations.last_restore.clone();
+    assert!(last.starts_with("c@"), "{last}");
 }

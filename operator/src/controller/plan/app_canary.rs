@@ -40,7 +40,10 @@ pub(crate) fn judge(
 ) -> Verdict {
     let hash = Some(&rollout.hash);
     let mut doubtful = None;
-    for (info, known) in partitions.iter().zip(&rollout.partitions) {
+    for known in &rollout.partitions {
+        let Some(info) = partitions.iter().find(|info| info.name.0 == known.name) else {
+            continue;
+        };
         let (name, before, rate) = (
             &known.name,
             known.baseline_errors_per_thousand,
@@ -62,7 +65,7 @@ pub(crate) fn judge(
         if info.errors >= LEAST_ERRORS {
             let [before, rate] = [before, rate].map(|rate| f64::from(rate) / 10.0);
             return Verdict::Failed(format!(
-                "the error rate of partition '{name}' rose from {before}% to {rate}% ({:.0} of {:.0} calls in a minute)",
+                "the error rate of partition '{name}' rose from {before}% to {rate}% (about {:.0} of {:.0} calls in a minute)",
                 info.errors, info.calls
             ));
         }

@@ -1,15 +1,18 @@
 //! The next request for a FlowerRestore, and the meaning of its response. Pure.
 
+use std::sync::Arc;
+
 use flower_api::{
     admin::AdminError,
     partitions::{PartitionRestore, RestorePhase, code},
     wire,
 };
+use kube::ResourceExt;
 
 use crate::{
     conditions::{self, Reason, Type, kstatus::Progress},
     controller::leader::is_unsupported,
-    crd::restore::{FlowerRestoreSpec, FlowerRestoreStatus, RestoreStage},
+    crd::restore::{FlowerRestore, FlowerRestoreSpec, FlowerRestoreStatus, RestoreStage},
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -17,6 +20,58 @@ pub(super) enum Request {
     Restore,
     Undo,
     Discard,
+    Cancel,
+}
+
+fn has_run(status: &FlowerRestoreStatus) -> bool {
+    !matches!(
+        status.phase,
+        RestoreStage::Pending | RestoreStage::Preparing
+    )
+}
+
+fn is_sibling(one: &FlowerRestore, other: &FlowerRestore) -> bool {
+    one.metadata.namespace == other.metadata.namespace
+        && one.metadata.name != other.metadata.name
+        && one.spec.cluster_name == other.spec.cluster_name
+        && one.spec.partition_name == other.spec.partition_name
+}
+
+/// The restores of one partition run in the order of their creation, then of their names.
+pub(super) fn wait_for_turn(
+    restore: &FlowerRestore,
+    all: &[Arc<FlowerRestore>],
+) -> Option<Progress> {
+    let order = |one: &FlowerRestore| (one.creation_timestamp(), one.name_any());
+    let is_open = |one: &FlowerRestore| {
+        one.status.as_ref().is_none_or(|status| {
+            status.observed_generation != one.metadata.generation || !has_ended(status)
+        })
+    };
+    let earlier = all.iter().find(|other| {
+        is_sibling(restore, other) && is_open(other) && order(other) < order(restore)
+    })?;
+    Some(running(format!(
+        "waiting for FlowerRestore {} of the same partition",
+        earlier.name_any()
+    )))
+}
+
+/// Whether `other` still offers the undo that it lost when `restore` ran.
+pub(super) fn supersedes(restore: &FlowerRestore, other: &FlowerRestore) -> bool {
+    let offers_undo = |status: &FlowerRestoreStatus| status.undoable && has_ended(status);
+    is_sibling(restore, other) && !other.spec.undo && other.status.as_ref().is_some_and(offers_undo)
+}
+
+/// Whether a repetition of the request may succeed.
+pub(super) fn is_transient(error: &AdminError) -> bool {
+    match error {
+        _ if is_unsupported(error) => false,
+        AdminError::Refused(problem) => {
+            problem.retryable || problem.outcome == wire::Outcome::Unknown
+        }
+        _ => true,
+    }
 }
 
 pub(super) fn has_ended(status: &FlowerRestoreStatus) -> bool {
@@ -25,7 +80,8 @@ pub(super) fn has_ended(status: &FlowerRestoreStatus) -> bool {
 
 pub(super) fn request(spec: &FlowerRestoreSpec, status: &FlowerRestoreStatus) -> Option<Request> {
     match status.phase {
-        RestoreStage::Failed | RestoreStage::Undone => None,
+        RestoreStage::Failed | RestoreStage::Undone | RestoreStage::Cancelled => None,
+        _ if spec.undo && !has_run(status) => Some(Request::Cancel),
         _ if spec.undo => Some(Request::Undo),
         RestoreStage::Completed => {
             (spec.discard_undo && status.undoable).then_some(Request::Discard)
@@ -41,7 +97,8 @@ pub(super) fn result(status: &FlowerRestoreStatus) -> &'static str {
             "the partition was restored; set spec.undo to return to the replaced data"
         }
         RestoreStage::Completed => "the partition was restored, and the replaced data is gone",
-        _ => "the restore was undone, or cancelled before it ran",
+        RestoreStage::Cancelled => "the restore was cancelled before it ran",
+        _ => "the restore was undone",
     }
 }
 
@@ -52,7 +109,7 @@ pub(super) fn of_phase(spec: &FlowerRestoreSpec, status: &FlowerRestoreStatus) -
             status.message.clone().unwrap_or_default(),
         ),
         _ if request(spec, status).is_none() => Progress::Done,
-        RestoreStage::Completed => running("deleting the replaced data"),
+        RestoreStage::Completed if !spec.undo => running("deleting the replaced data"),
         _ => running("the partition is paused while its data is exchanged"),
     }
 }
@@ -91,6 +148,11 @@ pub(super) fn record(
             return running(format!("reading the backup: {}%", percent - percent % 5));
         }
         RestorePhase::Failed => return fail(request, status, &state.error.unwrap_or_default()),
+        RestorePhase::Cancelled if !spec.undo => {
+            let why = "a FlowerRestore with this name and time has failed or was cancelled, so this one does not run; to try again, use another name";
+            return fail(request, status, why);
+        }
+        RestorePhase::Cancelled => RestoreStage::Cancelled,
         RestorePhase::Swapping => RestoreStage::Swapping,
         RestorePhase::Completed => RestoreStage::Completed,
         RestorePhase::Undoing => RestoreStage::Undoing,
@@ -105,11 +167,12 @@ fn refused(
     error: &AdminError,
     status: &mut FlowerRestoreStatus,
 ) -> Progress {
-    let has_run = !matches!(
-        status.phase,
-        RestoreStage::Pending | RestoreStage::Preparing
-    );
     match (error.code(), request) {
+        (code, Request::Cancel)
+            if is_unsupported(error) || code == Some(wire::code::UNKNOWN_PARTITION) =>
+        {
+            status.phase = RestoreStage::Cancelled
+        }
         _ if is_unsupported(error) => {
             let why = "the running version cannot restore a partition; upgrade spec.image, and create this FlowerRestore again";
             return fail(request, status, why);
@@ -117,12 +180,7 @@ fn refused(
         (Some(code::UNKNOWN_RESTORE | wire::code::UNKNOWN_PARTITION), Request::Discard) => {
             status.undoable = false
         }
-        (Some(code::UNKNOWN_RESTORE | wire::code::UNKNOWN_PARTITION), Request::Undo)
-            if !has_run =>
-        {
-            status.phase = RestoreStage::Undone
-        }
-        (Some(wire::code::UNKNOWN_PARTITION), Request::Restore) if !has_run => {
+        (Some(wire::code::UNKNOWN_PARTITION), Request::Restore) if !has_run(status) => {
             let message = format!(
                 "partition '{}' does not exist; correct the name, or create it empty to restore a deleted one",
                 spec.partition_name

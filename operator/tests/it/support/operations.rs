@@ -31,6 +31,10 @@ pub struct Operations {
     pub canaries: BTreeMap<String, (String, Option<String>)>,
     /// The phase of each restore, by id. Every request advances it.
     pub restores: BTreeMap<String, &'static str>,
+    /// The id of the restore that ran last.
+    pub last_restore: String,
+    /// Restores fail while this is set.
+    pub store_is_down: bool,
 }
 
 fn groups(first: &Fake) -> Vec<Fake> {
@@ -63,7 +67,7 @@ impl Catalog {
             path::SHRINK => {
                 Ok(self.shrink(nodes, call["groups"].as_u64().expect("a number") as usize))
             }
-            path::RESTORE | path::UNDO_RESTORE | path::DISCARD_UNDO => self.restore(route, call),
+            _ if route.starts_with(path::RESTORE) => self.restore(route, call),
             _ => self.canaries(nodes, route, call),
         })
     }
@@ -131,14 +135,20 @@ impl Catalog {
         if !self.partitions.contains_key(name) {
             return Err(refuse(wire::code::UNKNOWN_PARTITION, "it does not exist"));
         }
+        let is_down = self.operations.store_is_down;
         let phase = self
             .operations
             .restores
             .entry(id.to_owned())
             .or_insert("new");
         let (next, effect) = match (route, *phase) {
-            (path::RESTORE, _) if call["timeMs"].as_u64() < Some(1_000) => ("failed", None),
-            (path::RESTORE, "new") => ("preparing", None),
+            (path::CANCEL_RESTORE, "new" | "preparing" | "failed") | (_, "cancelled") => {
+                ("cancelled", None)
+            }
+            (path::RESTORE, _) if is_down || call["timeMs"].as_u64() < Some(1_000) => {
+                ("failed", None)
+            }
+            (path::RESTORE, "new" | "failed") => ("preparing", None),
             (path::RESTORE, "preparing") => ("swapping", Some("restore")),
             (_, "new" | "preparing") => {
                 return Err(refuse(code::UNKNOWN_RESTORE, "it has not run"));
@@ -154,6 +164,9 @@ impl Catalog {
         };
         *phase = next;
         self.log.extend(effect.map(|verb| format!("{verb} {name}")));
+        if effect == Some("restore") {
+            self.operations.last_restore = id.to_owned();
+        }
         Ok(json!({
             "name": name, "id": id, "phase": next.replace("discarded", "completed"), "changed": effect.is_some(),
             "undoable": next == "completed", "doneBytes": 0, "totalBytes": 0,
