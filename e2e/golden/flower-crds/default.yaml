@@ -2922,7 +2922,7 @@ spec:
                 type: integer
               phase:
                 default: Pending
-                description: Pending, Preparing, Swapping, Completed, Undoing, Undone or Failed.
+                description: Pending, Preparing, Swapping, Completed, Undoing, Undone, Cancelled or Failed.
                 enum:
                 - Pending
                 - Preparing
@@ -2930,10 +2930,11 @@ spec:
                 - Completed
                 - Undoing
                 - Undone
+                - Cancelled
                 - Failed
                 type: string
               undoable:
-                description: Whether the replaced data was kept. A later restore of the partition drops it.
+                description: Whether the replaced data is kept. A later restore of the partition drops it.
                 type: boolean
               warnings:
                 description: Consequences that need attention, such as timers that ran again.
