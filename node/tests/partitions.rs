@@ -277,7 +277,7 @@ fn bad_requests_change_nothing() {
         cluster
             .register(&[0])
             .unwrap_err()
-            .contains("cannot be removed")
+            .contains("list all 2 registered groups")
     );
     assert!(
         cluster
