@@ -47,7 +47,7 @@ resources:
     cpu: 20m
     memory: 48Mi
   limits:
-    memory: 128Mi
+    memory: 256Mi
 
 # Log filter, such as info or flower_operator=debug.
 logFilter: info,kube_runtime=warn

@@ -5830,7 +5830,7 @@ spec:
             periodSeconds: 5
           resources:
             limits:
-              memory: 128Mi
+              memory: 256Mi
             requests:
               cpu: 20m
               memory: 48Mi

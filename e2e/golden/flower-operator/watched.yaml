@@ -424,7 +424,7 @@ spec:
             periodSeconds: 5
           resources:
             limits:
-              memory: 128Mi
+              memory: 256Mi
             requests:
               cpu: 20m
               memory: 48Mi
