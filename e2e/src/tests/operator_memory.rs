@@ -14,11 +14,11 @@ use crate::flower::Flower;
 pub const TEST: Test = Test {
     name: "operator-memory",
     in_ci: false,
-    description: "a restarted operator stays within its limit beside 400 ConfigMaps with 200 kB annotations",
+    description: "a restarted operator stays within its limit beside 800 ConfigMaps with 200 kB annotations",
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const MAPS: usize = 400;
+const MAPS: usize = 800;
 
 async fn run(fixture: Fixture) -> Result<String> {
     // `kubectl apply` stores a copy of the object in an annotation, which metadata lists include.
