@@ -274,7 +274,7 @@ items!(flower_engine::partition::catalog { CONFIG Config List Reservation State 
 fields!(flower_engine::partition::catalog::Config { version: _, cluster: _, groups: _, bundle: _, staged: _, rollout: _ });
 members!(flower_engine::partition::catalog::Config { decode });
 fields!(flower_engine::partition::catalog::Tenancy { epoch: _, revision: _, state: _ });
-variants!(flower_engine::partition::catalog::State { E::Active {0: _} | E::Outgoing {0: _} | E::Frozen {0: _} | E::Committed {0: _, 1: _} | E::Incoming {0: _} | E::Elsewhere | E::Deleted });
+variants!(flower_engine::partition::catalog::State { E::Active {0: _} | E::Outgoing {0: _} | E::Frozen {0: _} | E::Committed {0: _, 1: _} | E::Incoming {0: _} | E::Elsewhere | E::Deleted | _ }); // Extended in 0.2.0.
 members!(flower_engine::partition::catalog::State { serves is_tombstone destination });
 fields!(flower_engine::partition::catalog::Reservation { epoch: _, group: _, above: _ });
 variants!(flower_engine::partition::catalog::List { E::Tenancies | E::Reservations | E::Outdated | E::Backfilling | E::Staged | E::Failed | E::Unswept | E::Unpurged | E::Purging | E::Leaving | E::Abandoned {0: _} | E::Users {0: _} });

@@ -7,6 +7,7 @@
 pub mod canary;
 pub mod catalog;
 mod command;
+pub mod flag;
 mod keys;
 mod lifecycle;
 pub mod quota;

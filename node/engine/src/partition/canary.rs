@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{
     catalog::{self, List},
     command::{Step, conflict},
+    flag::Flag,
 };
 use crate::{CallError, Deployment, Space, View, ViewError, Write, data::partition::Partition};
 
@@ -83,7 +84,7 @@ impl Step<'_> {
 
     /// Returns the canaries that this group serves to the cluster's bundle.
     pub fn stop_canaries(&mut self) -> Result<(), ViewError> {
-        for partition in List::Canaries.first(self.view, usize::MAX)? {
+        for partition in Flag::Canaries.first(self.view, usize::MAX)? {
             if partition.refusal(self.view)?.is_none() {
                 self.put_mark(&partition, None)?;
                 List::Outdated.set(&mut self.patch, &partition, true);

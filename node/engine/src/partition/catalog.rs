@@ -157,10 +157,6 @@ pub enum List<'a> {
     Abandoned(GroupId),
     /// Refers to the bundle with this hash.
     Users(&'a [u8]),
-    /// Is exchanging its data, or may have dropped data of a restore.
-    Restoring,
-    /// Runs a canary's bundle.
-    Canaries,
 }
 
 impl List<'_> {
@@ -178,8 +174,6 @@ impl List<'_> {
             Self::Leaving => (b"#l", b""),
             Self::Abandoned(group) => (b"#a", &group.0.to_be_bytes()),
             Self::Users(hash) => (b"#u", hash),
-            Self::Restoring => (b"#x", b""),
-            Self::Canaries => (b"#y", b""),
         };
         join([tag, argument, b"\0", name.as_bytes()])
     }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::{
     canary,
     catalog::{List, TENANCIES},
+    flag::Flag,
 };
 use crate::{
     Patch, PatchBuilder, ReadSet, Space, View, ViewError, Write,
@@ -198,7 +199,7 @@ impl Partition {
                 List::Backfilling.set(patch, self, exists && !ready);
                 List::Staged.set(patch, self, ready);
             }
-            (Space::Meta, canary::KEY) => List::Canaries.set(patch, self, exists),
+            (Space::Meta, canary::KEY) => Flag::Canaries.set(patch, self, exists),
             (Space::Meta, meta::BUILD_FAILED) => List::Failed.set(patch, self, exists),
             (Space::Meta, meta::ACTIVE | meta::SWEEP) if exists => {
                 List::Unswept.set(patch, self, true)

@@ -12,6 +12,7 @@ use super::{
     Change, Floor,
     catalog::{self, List, Reservation, State, Tenancy},
     command::{Step, conflict},
+    flag::Flag,
     removal, restore,
 };
 use crate::{
@@ -195,7 +196,7 @@ impl Step<'_> {
             // Dropped data of a restore is removed only while the partition serves.
             let key = partition.prefixed(Space::Meta, restore::KEY);
             if self.view.get(Space::Meta, &key)?.is_some() {
-                List::Restoring.set(patch, partition, true);
+                Flag::Restoring.set(patch, partition, true);
             }
         }
         if matches!(old, State::Frozen(_) | State::Committed(..)) && state.serves() {

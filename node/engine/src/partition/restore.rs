@@ -12,8 +12,9 @@ use flower_api::{Revision, partitions::code, wire::Problem};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    catalog::{List, State},
+    catalog::State,
     command::{Step, conflict},
+    flag::Flag,
     lifecycle::busy,
 };
 use crate::{CallError, Space, View, ViewError, data::partition::Partition};
@@ -187,7 +188,7 @@ impl Step<'_> {
         };
         if record != old {
             self.save(partition, &record);
-            List::Restoring.set(&mut self.patch, partition, true);
+            Flag::Restoring.set(&mut self.patch, partition, true);
         }
         if swaps {
             self.end_canary(partition)?;
@@ -249,7 +250,7 @@ impl Step<'_> {
         let Some(tenancy) = tenancy.as_ref().filter(|one| one.state == State::Swapping) else {
             let serves = tenancy.is_some_and(|one| one.state.serves());
             let more = serves && self.remove_dropped(partition, &record)?;
-            List::Restoring.set(&mut self.patch, partition, more);
+            Flag::Restoring.set(&mut self.patch, partition, more);
             return Ok(());
         };
         if !self.swap(partition, &mut record)? {

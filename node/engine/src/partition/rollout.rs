@@ -8,6 +8,7 @@ use flower_api::{ClusterId, partitions::GroupAddresses};
 use super::{
     catalog::{self, Config, List, Tenancy},
     command::{Step, conflict},
+    flag::Flag,
 };
 use crate::{
     CallError, DeployError, Deployment, Direction, Patch, PatchBuilder, Space, View, ViewError,
@@ -160,7 +161,7 @@ impl Step<'_> {
 
     /// Does one kind of work, the most urgent first, so that no partition is changed twice.
     pub fn maintain(&mut self, limit: usize) -> Result<(), ViewError> {
-        if let Some(partition) = List::Restoring.first(self.view, 1)?.first() {
+        if let Some(partition) = Flag::Restoring.first(self.view, 1)?.first() {
             return self.continue_restore(partition);
         }
         let outdated = List::Outdated.first(self.view, limit)?;

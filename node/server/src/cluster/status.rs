@@ -10,6 +10,7 @@ use flower_engine::{
     partition::{
         Partition,
         catalog::{self, Config, List, State, Tenancy},
+        flag::Flag,
         quota, removal, restore,
     },
 };
@@ -52,7 +53,7 @@ impl Coordinator {
             partitions,
             deploying: partitions.min(count(List::Outdated)? + count(List::Backfilling)?),
             failed: count(List::Failed)?,
-            canaries: count(List::Canaries)?,
+            canaries: self.group.stored(Flag::Canaries.count(view))?,
             closed: self.group.stored(removal::is_closed(view))?,
         })
     }

@@ -96,7 +96,7 @@ fn seal(batches: u64) -> Change {
 }
 
 fn settle(group: &mut MemoryView) {
-    while List::Restoring.count(group).unwrap() > 0 {
+    while Flag::Restoring.count(group).unwrap() > 0 {
         assert!(run(group, &Command::Maintain(1)));
     }
 }
