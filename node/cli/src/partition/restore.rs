@@ -78,7 +78,7 @@ pub(super) async fn restore(
     Ok(())
 }
 
-/// What has happened, or an error if the partition does not have the requested data.
+/// The result as a sentence, or an error if the partition does not have the requested data.
 fn summary(args: &RestoreArgs, result: &PartitionRestore) -> Result<String, String> {
     let (name, id) = (&args.name, &result.id);
     let Some(time) = args.time.map(format_time) else {

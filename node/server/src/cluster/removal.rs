@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{env::Mono, net::problem::malformed};
 
-/// What ties a group to the cluster.
+/// The state that decides whether a group can be removed.
 #[derive(Serialize, Deserialize)]
 pub(super) struct Ties {
     closed: bool,

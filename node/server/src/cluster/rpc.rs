@@ -68,7 +68,7 @@ pub(super) enum Request {
     OwnLoads,
     /// A request for the leader about the restores of a partition.
     Restore(Partition, RestoreAction),
-    /// What keeps the group in the cluster.
+    /// The state that decides whether the group can be removed.
     Ties,
     /// A partition's bundle and error rate.
     Canary(Partition),
