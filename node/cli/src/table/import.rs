@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
     Remote, counted,
-    read::{Invalid, Options, Row, Source},
+    read::{Invalid, Options, Row, Rows, Source},
     upload::{Report, Upload},
 };
 use crate::{Failure, Output, PartitionTarget, import::opened, print, progress};
@@ -87,12 +87,22 @@ impl Import<'_> {
     ) -> Result<(Source<'a>, u64), Failure> {
         let bar = progress::bytes("reading", file.metadata().map_or(0, |meta| meta.len()));
         let fatal = |error: Invalid| self.rejected(&error.to_string());
-        let source = Source::open(file, self.file, table, self.read, &bar).map_err(fatal)?;
+        let check = |rows: &mut Rows| self.check(table, rows);
+        let opened = Source::open_with(file, self.file, table, self.read, &bar, check);
+        let (source, checked) = opened.map_err(fatal)?;
         bar.set_message("validating");
+        let checked = match checked {
+            Some(checked) => checked,
+            None => check(&mut source.rows().map_err(fatal)?),
+        };
+        bar.finish_and_clear();
+        Ok((source, checked?))
+    }
+
+    fn check(&self, table: &Table, reader: &mut Rows) -> Result<u64, Failure> {
         let mut unique = UniqueValues::default();
         let (mut rows, mut invalid, mut errors) = (0, 0, Vec::new());
-        let mut reader = source.rows().map_err(fatal)?;
-        for row in &mut reader {
+        for row in &mut *reader {
             rows += 1;
             let checked = row.and_then(|row| {
                 self.check_size(&row)?;
@@ -105,16 +115,13 @@ impl Import<'_> {
                 }
             }
         }
-        let broken = reader.is_broken();
-        drop(reader);
-        bar.finish_and_clear();
         if invalid == 0 {
-            return Ok((source, rows));
+            return Ok(rows);
         }
         if invalid > errors.len() {
             errors.push(format!("and {} more", invalid - errors.len()));
         }
-        if !broken {
+        if !reader.is_broken() {
             errors.push("Correct the file, or leave a row out with --skip-line LINE.".to_owned());
         }
         Err(self.rejected(&errors.join("\n  ")))

@@ -19,7 +19,7 @@ use indicatif::ProgressBar;
 use serde_json::Value;
 
 use crate::print;
-use convert::{Converter, Evidence};
+use convert::{Converter, Evidence, Seen};
 use input::Input;
 use layout::Layout;
 pub use options::Options;
@@ -140,6 +140,19 @@ impl<'a> Source<'a> {
         options: &'a Options,
         bar: &ProgressBar,
     ) -> Result<Self, Invalid> {
+        Self::open_with(file, name, table, options, bar, |_| ()).map(|(source, _)| source)
+    }
+
+    /// Like [`Self::open`], and lets `inspect` read the rows. Returns its result, unless the
+    /// spellings that were found change how the rows are read.
+    pub(super) fn open_with<T>(
+        file: &'a File,
+        name: &Path,
+        table: &'a Table,
+        options: &'a Options,
+        bar: &ProgressBar,
+        inspect: impl FnOnce(&mut Rows) -> T,
+    ) -> Result<(Self, Option<T>), Invalid> {
         columns::check_options(table, options)?;
         let mut notes = Vec::new();
         let input = Input::open(file, options.encoding, bar, &mut notes)?;
@@ -154,13 +167,15 @@ impl<'a> Source<'a> {
         };
         // A later value such as 31/01/2024 settles an earlier one such as 01/02/2024.
         let mut survey = source.rows()?;
+        let inspected = inspect(&mut survey);
         survey.by_ref().for_each(drop);
         let evidence = survey.converter.found;
         notes.extend(survey.short.notes());
         drop(survey);
         notes.extend(evidence.notes());
         (source.evidence, source.notes) = (evidence, notes);
-        Ok(source)
+        let settled = evidence.decimal == Seen::Nothing && evidence.date_order == Seen::Nothing;
+        Ok((source, settled.then_some(inspected)))
     }
 
     /// Notices about the assumptions made in reading the file.

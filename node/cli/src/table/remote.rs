@@ -67,6 +67,16 @@ pub(super) fn error_code(error: &AdminError) -> &str {
     }
 }
 
+/// The arguments that insert rows, given as JSON text.
+pub(super) fn insertion<'a>(table: &str, rows: impl Iterator<Item = &'a str>) -> Bytes {
+    let mut text = format!(r#"{{"table":{},"writes":["#, json!(table));
+    for (at, row) in rows.enumerate() {
+        let comma = if at > 0 { "," } else { "" };
+        text.extend([comma, r#"{"op":"insert","row":"#, row, "}"]);
+    }
+    (text + "]}").into()
+}
+
 impl Remote {
     pub fn new(target: &PartitionTarget) -> Result<Self, Failure> {
         let (client, at) = target.client()?;
@@ -131,18 +141,9 @@ impl Remote {
         }
     }
 
-    /// Inserts rows, given as JSON text, in one mutation. Returns its revision.
-    pub(super) async fn insert(
-        &self,
-        table: &str,
-        rows: impl Iterator<Item = &str>,
-        key: &str,
-    ) -> Result<u64, AdminError> {
-        let writes: Vec<String> = rows
-            .map(|row| format!(r#"{{"op":"insert","row":{row}}}"#))
-            .collect();
-        let (table, writes) = (json!(table), writes.join(","));
-        let body = Some(format!(r#"{{"table":{table},"writes":[{writes}]}}"#).into());
+    /// Sends an [`insertion`] as one mutation. Returns its revision.
+    pub(super) async fn insert(&self, insertion: Bytes, key: &str) -> Result<u64, AdminError> {
+        let body = Some(insertion);
         let path = self.call_path("m/__tables.write");
         let headers = [(header::IDEMPOTENCY_KEY, key.to_owned())];
         let answer = self.send(&path, &headers, body, self.timeout).await?;

@@ -13,6 +13,7 @@
 
 use std::{cell::Cell, cmp::Reverse, collections::VecDeque, path::Path, time::Duration};
 
+use bytes::Bytes;
 use flower_api::{
     admin::AdminError,
     wire::{Outcome, ReadClass, code},
@@ -23,7 +24,7 @@ use sha2::{Digest, Sha256};
 use super::{
     Remote, counted,
     read::{Position, Rows},
-    remote::{PageRequest, Receipt, error_code},
+    remote::{PageRequest, Receipt, error_code, insertion},
 };
 use crate::Failure;
 
@@ -31,6 +32,7 @@ use crate::Failure;
 const BATCH_ROWS: usize = 1_000;
 /// No more rows are added to a batch of this size.
 const BATCH_BYTES: usize = 256 << 10;
+const MIN_BATCH_BYTES: usize = 16 << 10;
 /// How long an interrupted import waits for the outcome of its last batch.
 const GRACE: Duration = Duration::from_secs(3);
 const INVALID_ROW: &str = "fault:invalid-row";
@@ -71,6 +73,8 @@ pub(super) struct Upload<'a> {
     /// The current link of the chain of keys.
     link: String,
     batch_rows: usize,
+    /// Lowered when the node finds a batch too large.
+    batch_bytes: usize,
     /// Whether the outcome of the last batch is unknown.
     in_doubt: bool,
     report: Report,
@@ -94,6 +98,7 @@ impl<'a> Upload<'a> {
             pending: VecDeque::new(),
             link: String::new(),
             batch_rows: BATCH_ROWS,
+            batch_bytes: BATCH_BYTES,
             in_doubt: false,
             report: Report::default(),
         }
@@ -123,7 +128,7 @@ impl<'a> Upload<'a> {
     }
 
     async fn write_all(&mut self, stop: &Cell<bool>) -> Result<(), Failure> {
-        self.fill()?;
+        self.fill(1)?;
         let Some(first) = self.pending.front() else {
             return Ok(());
         };
@@ -140,11 +145,9 @@ impl<'a> Upload<'a> {
             if self.done() == 0 {
                 self.check_new_file().await?;
             } else if let Some(key) = self.file_key.take() {
-                self.remote
-                    .insert(self.table, std::iter::empty(), &key)
-                    .await?;
+                self.remote.insert(self.insertion(0), &key).await?;
             }
-            self.fill()?;
+            self.fill(1)?;
         }
         Ok(())
     }
@@ -193,9 +196,10 @@ impl<'a> Upload<'a> {
         self.report.inserted + self.report.already_imported
     }
 
-    fn fill(&mut self) -> Result<(), Failure> {
+    /// Reads ahead until this many batches are pending.
+    fn fill(&mut self, batches: usize) -> Result<(), Failure> {
         let mut bytes: usize = self.pending.iter().map(|row| row.json.len()).sum();
-        while self.pending.len() < BATCH_ROWS && bytes < BATCH_BYTES {
+        while self.pending.len() < batches * BATCH_ROWS && bytes < batches * BATCH_BYTES {
             let Some(row) = self.rows.next() else { break };
             let row = row.map_err(|error| {
                 Failure::here(format!("the file changed after it was validated: {error}"))
@@ -238,7 +242,7 @@ impl<'a> Upload<'a> {
         receipts.sort_by_key(|(_, receipt)| Reverse(receipt.revision));
         for (key, receipt) in &receipts {
             let count = receipt.result.as_ref().map_or(0, Vec::len);
-            match self.send(key, count).await {
+            match self.remote.insert(self.insertion(count), key).await {
                 Ok(revision) => {
                     self.report.already_imported += count as u64;
                     self.advance(key, revision, count);
@@ -261,9 +265,14 @@ impl<'a> Upload<'a> {
     /// Writes the next batch. Returns false if it must be tried again with fewer rows.
     async fn write(&mut self, attempt: usize) -> Result<bool, Failure> {
         let key = self.key(attempt);
-        let count = self.batch_rows.min(self.pending.len());
+        let (count, bytes) = self.next_batch();
         self.in_doubt = true;
-        let sent = self.send(&key, count).await;
+        let sending = self.remote.insert(self.insertion(count), &key);
+        let (sent, read) = tokio::join!(sending, async {
+            // Lets the request go out first.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            self.fill(2)
+        });
         self.in_doubt = match &sent {
             Ok(_) => false,
             Err(AdminError::Refused(problem)) => {
@@ -276,10 +285,13 @@ impl<'a> Upload<'a> {
                 self.report.inserted += count as u64;
                 self.advance(&key, revision, count);
                 self.batch_rows = BATCH_ROWS.min(self.batch_rows + self.batch_rows.div_ceil(8));
-                return Ok(true);
+                return read.map(|()| true);
             }
             Err(error) => error,
         };
+        if error_code(&error) == code::TOO_LARGE {
+            self.batch_bytes = (bytes / 8 * 7).clamp(MIN_BATCH_BYTES, self.batch_bytes);
+        }
         match (error_code(&error), invalid_row(&error)) {
             // An interrupted run's last batch arrived late; its receipt is now there.
             (code::KEY_REUSED, _) => {}
@@ -290,12 +302,22 @@ impl<'a> Upload<'a> {
             }
             _ => return Err(without_batch_index(error).into()),
         }
-        Ok(false)
+        read.map(|()| false)
     }
 
-    async fn send(&self, key: &str, count: usize) -> Result<u64, AdminError> {
+    /// The number of rows in the next batch, and their size.
+    fn next_batch(&self) -> (usize, usize) {
+        let (mut count, mut bytes) = (0, 0);
+        while count < self.batch_rows.min(self.pending.len()) && bytes < self.batch_bytes {
+            bytes += self.pending[count].json.len();
+            count += 1;
+        }
+        (count, bytes)
+    }
+
+    fn insertion(&self, count: usize) -> Bytes {
         let rows = self.pending.iter().take(count).map(|row| row.json.as_str());
-        self.remote.insert(self.table, rows, key).await
+        insertion(self.table, rows)
     }
 
     fn advance(&mut self, key: &str, revision: u64, count: usize) {

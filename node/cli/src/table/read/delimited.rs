@@ -80,9 +80,7 @@ impl<'a> Reader<'a> {
                 _ => return Ok(cell),
             }
         }
-        while let Some(byte) = self.text.peek()?.filter(|b| !is_end(*b)) {
-            self.text.next()?;
-            cell.bytes.push(byte);
+        while self.text.read_until(delimiter, &mut cell.bytes)? {
             if cell.bytes.len() > remaining {
                 return Err(Invalid::too_long(line, "check that the file is CSV"));
             }

@@ -154,6 +154,19 @@ impl<'a> Text<'a> {
         Ok(byte)
     }
 
+    /// Appends buffered bytes up to `delimiter` or the end of the line. Returns whether there were any.
+    pub fn read_until(&mut self, delimiter: u8, out: &mut Vec<u8>) -> io::Result<bool> {
+        let buffer = self.reader.fill_buf()?;
+        let end = buffer
+            .iter()
+            .position(|b| [delimiter, b'\r', b'\n'].contains(b));
+        let length = end.unwrap_or(buffer.len());
+        out.extend_from_slice(&buffer[..length]);
+        self.reader.consume(length);
+        self.after_cr &= length == 0;
+        Ok(length > 0)
+    }
+
     /// Skips the bytes that match, and returns the next one without consuming it.
     pub fn skip(&mut self, matches: impl Fn(u8) -> bool) -> io::Result<Option<u8>> {
         while self.peek()?.is_some_and(&matches) {

@@ -16,6 +16,12 @@ pub(super) fn parse(
     text: &str,
     integer: bool,
 ) -> Result<Number, String> {
+    // Most numbers are plain integers, which no convention affects.
+    if let Ok(whole) = text.parse::<i32>()
+        && (text == "0" || !text.trim_start_matches(['-', '+']).starts_with('0'))
+    {
+        return Ok(whole.into());
+    }
     let text = to_ascii(text);
     let (negative, text) = sign(&text);
     let (text, percent) = match text.strip_suffix('%') {
