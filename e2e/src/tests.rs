@@ -166,6 +166,8 @@ pub const ALL: &[Test] = &[
     capacity::catch_up::TEST,
     capacity::returning::TEST,
     capacity::compaction::TEST,
+    capacity::conversion::TEST,
+    capacity::resize::SHRINK,
     capacity::forecast::TEST,
     memory::TEST,
     cordon::TEST,

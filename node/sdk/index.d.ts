@@ -293,6 +293,11 @@ export interface DerivedOptions<Index extends string = string> {
   index?: Index;
   /** Whether an error in a stored cell is stored (default) or rejects the mutation. */
   onError?: "store" | "reject";
+  /**
+   * Lets deployments keep the stored cells, while this and the declarations of the value's inputs stay
+   * the same. Change it whenever the function or a helper could return something else.
+   */
+  version?: number | string;
 }
 
 /**
@@ -382,7 +387,10 @@ export function query<R>(handler: (db: Db, args: any) => R): Declared<"query", a
 
 /** Declares an atomic mutation. The handler and its helpers must be synchronous. */
 export function mutation<A extends Fields = {}, R = unknown>(
-  definition: Definition<A, R>,
+  definition: Definition<A, R> & {
+    /** Shortens the time for which a call can be retried with its UUIDv7 key; at least 1000. */
+    retentionMs?: number;
+  },
   handler: (tx: Tx, args: ObjectOf<A>) => R,
 ): Declared<"mutation", InputOf<A>, R>;
 export function mutation<R>(handler: (tx: Tx, args: any) => R): Declared<"mutation", any, R>;

@@ -230,9 +230,13 @@ export function derived(name, key, value, handler, options = {}) {
     throw new TypeError(`${where}: expected derived(name, key, type, handler, options)`);
   }
   if (!isObject(options)) throw new TypeError(`${where}: the options must be an object`);
-  refuseUnknown(options, ["materialize", "index", "onError"], where);
+  refuseUnknown(options, ["materialize", "index", "onError", "version"], where);
   checkArity(`derived("${name}", key, type, handler, options)`, [...arguments], 5);
-  const { materialize, index, onError } = options;
+  const { materialize, index, onError, version } = options;
+  const isVersion = Number.isSafeInteger(version) || (typeof version === "string" && /^.{1,64}$/.test(version));
+  if ("version" in options && !isVersion) {
+    throw new TypeError(`${where}: version must be an integer or a string of 1 to 64 characters`);
+  }
   if (index !== undefined && typeof index !== "string") {
     throw new TypeError(`${where}: index must be a string`);
   }
@@ -245,6 +249,7 @@ export function derived(name, key, value, handler, options = {}) {
     materialize: materializeOf(materialize, where),
     index,
     onError: onError ?? "store",
+    version: version?.toString(),
   };
   const made = Object.freeze({ [KIND]: "derived", name, spec: Object.freeze(spec), handler });
   declaredValues.push(made);
@@ -273,11 +278,15 @@ function declareFunction(kind, definition, handler) {
   if (!isObject(definition) || typeof handler !== "function") {
     throw new TypeError(`${kind}({ args, returns, errors }, handler): a handler is missing`);
   }
-  refuseUnknown(definition, ["args", "returns", "errors", "allow", "internal"], kind);
-  const { args, returns, errors, allow } = definition;
+  const own = kind === "mutation" ? ["retentionMs"] : [];
+  refuseUnknown(definition, ["args", "returns", "errors", "allow", "internal", ...own], kind);
+  const { args, returns, errors, allow, retentionMs } = definition;
+  if (retentionMs !== undefined && !(Number.isSafeInteger(retentionMs) && retentionMs >= 1000)) {
+    throw new TypeError("mutation: retentionMs must be a whole number of milliseconds, at least 1000");
+  }
   checkPlain(errors, `the errors of a ${kind}`);
   if (args instanceof Type && args.wrong !== undefined && !sealed) problems.push(`args: ${args.wrong}`);
-  const spec = { kind, errors: { ...errors }, ...accessOf(kind, definition) };
+  const spec = { kind, errors: { ...errors }, retentionMs, ...accessOf(kind, definition) };
   if (args !== undefined) {
     spec.args =
       args instanceof Type ? args.spec : { type: "record", fields: fieldsOf(args, "args") };

@@ -1,8 +1,8 @@
-//! Snapshot catch-up on request and compaction, on real processes.
+//! Snapshot catch-up on request, compaction, conversion and resizing, on real processes.
 
 use flower_api::{
     admin::{AdminApi, OfMember},
-    capacity::Tune,
+    capacity::{LowerMemory, StorageFormat, Tune},
     limits::MIB,
 };
 
@@ -15,8 +15,9 @@ use crate::common::{
 const APP: &str = r#"
 import { mutation, query, t, table } from "@flower/sdk";
 table("rows", { n: t.int(), text: t.text() }, { indexes: { byN: ["n"] } });
+const noise = (length) => Array.from({ length: length / 10 }, () => Math.random().toString(36).slice(2, 12)).join("");
 export const fill = mutation({ args: { n: t.int() } }, (tx, { n }) => {
-  for (let i = 0; i < 500; i++) tx.rows.insert({ n, text: "x".repeat(600) });
+  for (let i = 0; i < 500; i++) tx.rows.insert({ n, text: noise(600) });
 });
 export const thin = mutation({ args: { n: t.int() } }, (tx, { n }) => {
   let i = 0;
@@ -155,5 +156,64 @@ fn compaction_brings_the_file_near_the_size_of_a_fresh_import() {
     assert_eq!(
         json(&["query", "count", "--url", &node.client()])["result"],
         5_000
+    );
+}
+
+#[test]
+fn members_convert_one_at_a_time_and_keep_the_same_state() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut nodes = group::start(dir.path());
+    form(&nodes, APP);
+    batches(&nodes[0], "fill", 2);
+    let format = |node: &Node| {
+        let report = node.report("it is ready", |report| report.ready);
+        report.resources.unwrap().storage_format
+    };
+    eventually("a new group is dense", || {
+        format(&nodes[0]).filter(|one| *one == StorageFormat::Dense)
+    });
+    for wanted in [StorageFormat::Plain, StorageFormat::Dense] {
+        for at in 0..3 {
+            nodes[at].kill();
+            nodes[at].restart(&["--storage-format", wanted.name()]);
+            assert_eq!(format(&nodes[at]), Some(wanted));
+            batches(&nodes[group::leader(&nodes, &[0, 1, 2])], "fill", 1);
+        }
+    }
+    let leader = &nodes[group::leader(&nodes, &[0, 1, 2])];
+    let checksum = leads(leader).state_checksum;
+    for node in &nodes {
+        node.report("it agrees", |report| report.state_checksum == checksum);
+    }
+    assert_eq!(
+        json(&["query", "count", "--url", &leader.client()])["result"],
+        4_000
+    );
+}
+
+#[test]
+fn a_node_shrinks_for_a_lower_limit_or_says_what_it_needs() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = Node::start(dir.path(), "node", &[]);
+    form(std::slice::from_ref(&node), APP);
+    batches(&node, "fill", 2);
+    let before = leads(&node);
+    let lower = |mib| {
+        let call = LowerMemory {
+            member: before.identity.member.unwrap(),
+            limit_bytes: mib * MIB,
+        };
+        wait(node.admin_client().lower_memory(&node.admin(), &call))
+    };
+    let refusal = lower(128).unwrap_err();
+    assert_eq!(refusal.code(), Some("unsafe"), "{refusal}");
+    assert_eq!(leads(&node).footprint.plan, before.footprint.plan);
+    lower(256).unwrap();
+    let after = leads(&node);
+    assert_eq!(after.footprint.plan.unwrap().limit_bytes, 256 * MIB);
+    assert_eq!(after.resources.unwrap().watch_limit, 1_747);
+    assert_eq!(
+        json(&["query", "count", "--url", &node.client()])["result"],
+        1_000
     );
 }

@@ -107,6 +107,16 @@ fn the_client_keeps_partitions_apart_and_follows_a_move() {
 }
 
 #[test]
+fn large_results_arrive_as_patches() {
+    cluster_script("patches.mjs");
+}
+
+#[test]
+fn versions_keep_cells_and_short_retentions_expire_keys() {
+    cluster_script("footprint.mjs");
+}
+
+#[test]
 fn the_client_waits_out_quotas_and_reports_them() {
     cluster_script("quotas.mjs");
 }

@@ -54,7 +54,8 @@ fn settings() {
         At startup, the node raises its soft open-file limit to the hard limit. It needs twice \
         `FLOWER_LIMIT_CONNECTIONS` plus 384 descriptors, or 4,480 by default. With fewer, it logs \
         a warning, lowers the connection limit to fit, and limits watches to half of that. A hard \
-        limit of 1,024 allows 320 connections per port and 160 watches.\n\n\
+        limit of 1,024 allows 320 connections per port and 160 watches. The automatic \
+        watch limit does not exceed the descriptors that remain beside those 4,480.\n\n\
         ## Client command variables\n\n| Variable | Description |\n| --- | --- |\n";
     for (name, what) in config::CLI_VARIABLES {
         writeln!(page, "| `{name}` | The {what}. |").unwrap();

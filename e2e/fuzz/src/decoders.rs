@@ -52,6 +52,13 @@ pub const SNAPSHOT: Target = Target {
     run: snapshot,
 };
 
+/// A block of the dense storage format.
+pub const BLOCK: Target = Target {
+    name: "block",
+    seeds: || vec![flower_store::sample_block()],
+    run: flower_store::is_block,
+};
+
 /// The lines of an export.
 pub const IMPORT: Target = Target {
     name: "import",

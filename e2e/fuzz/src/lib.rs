@@ -16,12 +16,13 @@ pub struct Target {
 }
 
 /// Every target.
-pub const TARGETS: [Target; 7] = [
+pub const TARGETS: [Target; 8] = [
     values::ARGUMENTS,
     values::RESULTS,
     decoders::RECORDS,
     decoders::LOG,
     decoders::SNAPSHOT,
+    decoders::BLOCK,
     decoders::IMPORT,
     decoders::SOURCE,
 ];

@@ -97,14 +97,14 @@ fields!(flower_api::manifest::Table { fields: _, indexes: _ });
 members!(flower_api::manifest::Table { field lists_in });
 fields!(flower_api::manifest::Index { on: _, unique: _, count: _, sum: _ });
 members!(flower_api::manifest::Index { has_totals });
-fields!(flower_api::manifest::Derived { key: _, value: _, materialize: _, index: _, on_error: _ });
+fields!(flower_api::manifest::Derived { key: _, value: _, materialize: _, index: _, on_error: _, .. }); // Extended in 0.2.0.
 members!(flower_api::manifest::Derived { home });
 variants!(flower_api::manifest::Materialize { E::Demand | E::Each {0: _} | E::Always });
 variants!(flower_api::manifest::OnError { E::Store | E::Reject });
 variants!(flower_api::manifest::FieldType { E::Id {table: _} | E::Text {max: _} | E::Int {min: _, max: _} | E::Number | E::Bool | E::Time | E::Json | E::OneOf {values: _} | E::List {item: _, max: _} | E::Record {fields: _} | E::Optional {inner: _} | E::Union {members: _} | E::Default {inner: _, value: _} });
 members!(flower_api::manifest::FieldType { required default_value });
 variants!(flower_api::manifest::FunctionKind { E::Query | E::Mutation });
-fields!(flower_api::manifest::Function { kind: _, args: _, returns: _, errors: _, allow: _, internal: _ });
+fields!(flower_api::manifest::Function { kind: _, args: _, returns: _, errors: _, allow: _, internal: _, .. }); // Extended in 0.2.0.
 items!(flower_api::partitions { Create Delete GROUP_HEADER GroupAddresses MAX_GROUPS MAX_NAME_BYTES MAX_PER_GROUP Move NodeAddress PartitionInfo PartitionList PartitionState Partitioning Placement SetGroups check_name code path });
 items!(flower_api::partitions::path { DELETE GROUPS MOVE PARTITIONS SCOPE scoped });
 items!(flower_api::partitions::code { BUSY CONFLICT GROUP_UNAVAILABLE MOVE_FAILED MOVING REJECTED });
@@ -712,7 +712,7 @@ variants!(flower_operator::crd::security::TlsMode { E::Off | E::Accept | E::Dial
 fields!(flower_operator::crd::security::TlsStatus { mode: _, server_name: _, ca_bundle: _, expires_at: _ });
 fields!(flower_operator::crd::security::NetworkPolicy { clients: _, admins: _ });
 items!(flower_operator::crd::settings { App Auth Bundle Cache CacheMode ConfigMapKey Monitoring Receipts Service ServiceType Snapshot Storage VolumeClaims WhenDeleted });
-fields!(flower_operator::crd::settings::Storage { size: _, storage_class_name: _, auto_grow: _, compaction: _ });
+fields!(flower_operator::crd::settings::Storage { size: _, storage_class_name: _, auto_grow: _, compaction: _, .. }); // Extended in 0.2.0.
 variants!(flower_operator::crd::settings::CacheMode { E::Auto | E::Fixed });
 fields!(flower_operator::crd::settings::Cache { mode: _, page_cache_bytes: _, value_cache_bytes: _, headroom_percent: _ });
 fields!(flower_operator::crd::settings::Snapshot { after_log_bytes: _, bandwidth: _, catch_up: _ });

@@ -13,6 +13,7 @@ use crate::workload::Caller;
 
 pub mod catch_up;
 pub mod compaction;
+pub mod conversion;
 pub mod forecast;
 pub mod resize;
 pub mod returning;
@@ -24,10 +25,12 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// are the functions that [`crate::steady::Steady`] calls.
 const BULK: &str = r#"
 table("bulk", { n: t.int(), text: t.text() }, { indexes: { byN: ["n"] } });
+const noise = () => Math.random().toString(36).slice(2, 12).padEnd(10, "x");
 const batch = { args: { n: t.int() } };
 export const fill = mutation(batch, (tx, { n }) => {
   for (const row of tx.bulk.byN.range({ n })) tx.bulk.delete(row.id);
-  for (let i = 0; i < 200; i++) tx.bulk.insert({ n, text: "x".repeat(1500) });
+  const text = Array.from({ length: 350 }, noise).join("");
+  for (let i = 0; i < 200; i++) tx.bulk.insert({ n, text: text.slice(i * 10, i * 10 + 1500) });
 });
 export const thin = mutation(batch, (tx, { n }) => {
   let i = 0;
@@ -35,6 +38,7 @@ export const thin = mutation(batch, (tx, { n }) => {
 });
 export const add = mutation({ args: { client: t.int(), seq: t.int(), note: t.text() } },
   (tx, { note }) => tx.bulk.insert({ n: -1, text: note }));
+export const read = mutation(batch, (tx, { n }) => tx.bulk.byN.range({ n }).all().length);
 export const ping = query({ args: {} }, () => "pong");
 "#;
 
@@ -42,7 +46,7 @@ async fn start(flower: &Flower, spec: Value) -> Result<Load> {
     Load::extended(flower, 2, spec, BULK).await
 }
 
-/// Calls `fill` or `thin` on batches `0..count`.
+/// Calls `fill`, `read` or `thin` on batches `0..count`.
 async fn batches(flower: &Flower, name: &str, count: u32) -> Result<()> {
     let caller = Caller::of_leader(flower).await?;
     for n in 0..count {

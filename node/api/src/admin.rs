@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     backup::{self, Job, Restore, TakeBackup},
-    capacity::{Compact, Tune},
+    capacity::{Compact, LowerMemory, Tune},
     ids::{ClusterId, GroupId, MemberId, Revision},
     manifest::Manifest,
     partitions::{self, SetGroups},
@@ -60,6 +60,10 @@ pub mod path {
     pub const COMPACT: &str = "/v1/admin/compact";
     /// Changes the node's snapshot bandwidth limit.
     pub const TUNE: &str = "/v1/admin/tune";
+    /// POST.
+    pub const LOWER_MEMORY: &str = "/v1/admin/lower-memory";
+    /// GET: what each versioned derived value has read.
+    pub const DERIVED_INPUTS: &str = "/v1/admin/derived-inputs";
     /// Summarizes all timers, cron schedules and queues (`GET`).
     pub const JOBS: &str = "/v1/admin/jobs";
     /// Lists timers or messages.
@@ -370,6 +374,10 @@ pub trait AdminApi: Send + Sync {
     /// Changes the node's snapshot bandwidth limit until it restarts.
     async fn tune(&self, at: &Endpoint, _call: &Tune) -> Result<Done, AdminError> {
         Err(unsupported(at, path::TUNE))
+    }
+    /// Makes the node fit a lower memory limit before that is applied.
+    async fn lower_memory(&self, at: &Endpoint, _call: &LowerMemory) -> Result<Done, AdminError> {
+        Err(unsupported(at, path::LOWER_MEMORY))
     }
     /// Registers the cluster's groups and their addresses.
     async fn set_groups(&self, at: &Endpoint, _call: &SetGroups) -> Result<Done, AdminError> {

@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -51,6 +52,41 @@ pub struct Forecast {
     pub measured_seconds: u64,
 }
 
+/// The encoding of records in a node's state file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum StorageFormat {
+    /// One entry per record. All releases read it.
+    Plain,
+    /// Delta-encoded blocks of records. Needs version 0.2.0 or later.
+    Dense,
+}
+
+impl StorageFormat {
+    /// The value of `FLOWER_STORAGE_FORMAT`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Plain => "plain",
+            Self::Dense => "dense",
+        }
+    }
+}
+
+/// A node's storage format, and the limits that follow its memory.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Resources {
+    /// The state file's format; absent while it is empty.
+    pub storage_format: Option<StorageFormat>,
+    /// Whether `FLOWER_STORAGE_FORMAT` demands the other format.
+    pub conversion_pending: bool,
+    /// The lowest memory limit that the node can take without a restart.
+    pub min_memory_bytes: Option<u64>,
+    /// The current limit on open watches.
+    pub watch_limit: u64,
+    /// How often memory pressure has halved the caches.
+    pub cache_sheds: u64,
+}
+
 /// Compaction of the state file, which runs when the node starts.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -93,4 +129,14 @@ pub struct Tune {
     pub member: MemberId,
     /// Limit on outgoing snapshot transfers, within [`SNAPSHOT_BANDWIDTH`].
     pub snapshot_bandwidth_bytes: u64,
+}
+
+/// Makes the addressed node fit a lower memory limit before that is applied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct LowerMemory {
+    /// The addressed member; any other member refuses.
+    pub member: MemberId,
+    /// The coming limit.
+    pub limit_bytes: u64,
 }

@@ -16,7 +16,8 @@ impl FeatureLevel {
     pub const PARTITIONS: Self = Self(2);
     /// Access rules, staged deployments, and the extended index and field types.
     pub const APPLICATIONS: Self = Self(3);
-    /// Quotas, restores of single partitions, canaries, and the removal of groups.
+    /// Quotas, restores of single partitions, canaries, the removal of groups, versions of derived
+    /// values, and the retention of a mutation's receipts.
     pub const TENANTS: Self = Self(4);
     /// The highest level that this build supports.
     pub const SUPPORTED: Self = Self::TENANTS;
@@ -29,7 +30,7 @@ impl fmt::Display for FeatureLevel {
             Self::JOBS => f.write_str(" (timers and queues)"),
             Self::PARTITIONS => f.write_str(" (partitions and groups)"),
             Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
-            Self::TENANTS => f.write_str(" (tenant operations)"),
+            Self::TENANTS => f.write_str(" (tenant operations, versions and retention)"),
             _ => Ok(()),
         }
     }

@@ -27,6 +27,14 @@ pub struct Manifest {
 impl Manifest {
     /// The feature level that a group needs to run the bundle.
     pub fn feature_level(&self) -> FeatureLevel {
+        if self.derived.values().any(|value| value.version.is_some())
+            || self
+                .functions
+                .values()
+                .any(|one| one.retention_ms.is_some())
+        {
+            return FeatureLevel::TENANTS;
+        }
         let restricted = |function: &Function| function.allow.is_some() || function.internal;
         if self.functions.values().any(restricted)
             || self.tables.values().any(Table::has_extended_index)
@@ -127,6 +135,9 @@ pub struct Derived {
     /// How errors are handled.
     #[serde(default)]
     pub on_error: OnError,
+    /// While this and the declarations of its inputs stay the same, deployments keep its cells.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 impl Derived {
@@ -296,4 +307,7 @@ pub struct Function {
     /// Whether calling it requires the admin token.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub internal: bool,
+    /// How long a mutation's receipts are kept, if that is shorter than the node's retention.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention_ms: Option<u64>,
 }

@@ -391,6 +391,9 @@ pub struct Report {
     /// Feature levels; absent from nodes of version 0.1.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub feature_levels: Option<FeatureLevels>,
+    /// The storage format and memory-dependent limits; absent before version 0.2.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resources: Option<crate::capacity::Resources>,
 }
 
 /// The feature levels that decide whether a node can be rolled back.
@@ -431,6 +434,7 @@ impl Report {
             backup: None,
             tls: None,
             feature_levels: None,
+            resources: None,
         }
     }
 }

@@ -42,6 +42,17 @@ impl Default for CachePolicy {
     }
 }
 
+impl CachePolicy {
+    /// The part of `limit` that is not headroom.
+    pub fn usable_bytes(self, limit: u64) -> u64 {
+        let (Self::Auto { headroom_percent }
+        | Self::Fixed {
+            headroom_percent, ..
+        }) = self;
+        limit - limit / 100 * u64::from(headroom_percent.min(80))
+    }
+}
+
 /// The memory settings that do not depend on the limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Workload {
@@ -169,9 +180,11 @@ pub struct CannotFit {
 const PAGE_CACHE_PREFERRED_BYTES: u64 = 16 * MIB;
 /// Smallest page cache. It lets the defaults fit 250Mi, a VerticalPodAutoscaler's default minimum.
 const PAGE_CACHE_MIN_BYTES: u64 = 8 * MIB;
-/// A larger page cache gains little: values are cached in parsed form, and the kernel's file cache
-/// serves the misses. On hot reads, 64 MiB and 1 GiB differ by a factor of two.
+/// Pages get half of the cache memory, up to this much.
 const PAGE_CACHE_MAX_BYTES: u64 = 1024 * MIB;
+/// The page cache cannot shrink while the node runs, so it takes only the limit divided by this.
+/// The other pages stay in the kernel's file cache, which yields to pressure.
+const PAGE_CACHE_PART: u64 = 64;
 /// The smallest value cache, including the shares for recent writes and query results.
 const VALUE_CACHE_MIN_BYTES: u64 = 8 * MIB;
 /// Recently written keys get the value caches' memory divided by this, within bounds.
@@ -240,7 +253,7 @@ fn split_around(
         ),
     };
     let percent = u64::from(headroom_percent.min(80));
-    let headroom = limit / 100 * percent;
+    let headroom = limit - policy.usable_bytes(limit);
     let fixed_caches = given.is_some();
     let (pages_min, values_min) = given.unwrap_or((PAGE_CACHE_MIN_BYTES, VALUE_CACHE_MIN_BYTES));
     let extra = on_top(load, values_min, fixed_caches);
@@ -269,6 +282,11 @@ fn split_around(
             .min(rest - VALUE_CACHE_MIN_BYTES);
         (pages, rest - pages)
     });
+    let most = (limit / PAGE_CACHE_PART).max(PAGE_CACHE_PREFERRED_BYTES);
+    let file_cache = match fixed_caches {
+        true => 0,
+        false => page_cache_bytes.saturating_sub(most),
+    };
     let (recent_bytes, query_cache_bytes) = shares(load, values);
     let value_cache_bytes = values + extra - recent_bytes - query_cache_bytes;
     Ok(MemoryPlan {
@@ -277,16 +295,16 @@ fn split_around(
         heaps_bytes: heaps,
         log_bytes: reserved.log,
         log_page_cache_bytes: reserved.log_pages,
-        page_cache_bytes,
+        page_cache_bytes: page_cache_bytes - file_cache,
         value_cache_bytes,
         recent_bytes,
         query_cache_bytes,
-        headroom_bytes: headroom,
+        headroom_bytes: headroom + file_cache,
     })
 }
 
-/// Splits a new limit for a running node, whose page cache and workers cannot change. The value
-/// caches absorb the difference; `None` if too little is left for them.
+/// Splits a new limit for a running node, whose page cache and workers cannot change. The headroom
+/// and the value caches absorb the difference; `None` if too little is left for them.
 pub fn resplit(
     running: &MemoryPlan,
     limit: u64,
@@ -302,11 +320,9 @@ pub fn resplit(
     if fresh.page_cache_bytes == running.page_cache_bytes {
         return Some(fresh);
     }
-    let caches = fresh.page_cache_bytes
-        + fresh.value_cache_bytes
-        + fresh.recent_bytes
-        + fresh.query_cache_bytes;
-    let rest = caches.checked_sub(running.page_cache_bytes)?;
+    let wanted = fresh.value_cache_bytes + fresh.recent_bytes + fresh.query_cache_bytes;
+    let others = fresh.planned_bytes() - wanted - fresh.page_cache_bytes + running.page_cache_bytes;
+    let rest = policy.usable_bytes(limit).checked_sub(others)?.min(wanted);
     let values = rest.checked_sub(on_top(load, 0, false))?;
     let (recent_bytes, query_cache_bytes) = shares(load, values);
     (values >= VALUE_CACHE_MIN_BYTES).then(|| MemoryPlan {
@@ -314,8 +330,22 @@ pub fn resplit(
         value_cache_bytes: rest - recent_bytes - query_cache_bytes,
         recent_bytes,
         query_cache_bytes,
+        headroom_bytes: limit - others - rest,
         ..fresh
     })
+}
+
+/// The lowest limit, in whole MiB, that [`resplit`] accepts.
+pub fn min_limit(running: &MemoryPlan, policy: CachePolicy, load: Workload) -> u64 {
+    let (mut refused, mut accepted) = (0, running.limit_bytes.div_ceil(MIB));
+    while refused + 1 < accepted {
+        let mib = refused.midpoint(accepted);
+        match resplit(running, mib * MIB, policy, load) {
+            Some(_) => accepted = mib,
+            None => refused = mib,
+        }
+    }
+    (accepted * MIB).min(running.limit_bytes)
 }
 
 #[cfg(test)]
@@ -374,7 +404,7 @@ mod tests {
     #[test]
     fn the_default_limit_fits() {
         let plan = split(512 * MIB, CachePolicy::default(), Workload::default()).unwrap();
-        assert!(plan.page_cache_bytes >= 64 * MIB, "{plan:?}");
+        assert!(plan.value_cache_bytes >= 64 * MIB, "{plan:?}");
         let shares = plan.recent_bytes + plan.query_cache_bytes;
         assert!(plan.value_cache_bytes >= 4 * shares, "{plan:?}");
     }

@@ -10,7 +10,7 @@ use crate::{
         OfMember, path,
     },
     backup::{self, Job, Restore, TakeBackup},
-    capacity::{Compact, Tune},
+    capacity::{Compact, LowerMemory, Tune},
     partitions::{self, SetGroups},
     report::{Identity, Report},
     wire::Problem,
@@ -204,6 +204,9 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
     }
     async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
         tell(self, at, path::TUNE, Patience::Change, call).await
+    }
+    async fn lower_memory(&self, at: &Endpoint, call: &LowerMemory) -> Result<Done, AdminError> {
+        tell(self, at, path::LOWER_MEMORY, Patience::Change, call).await
     }
 
     async fn set_groups(&self, at: &Endpoint, call: &SetGroups) -> Result<Done, AdminError> {

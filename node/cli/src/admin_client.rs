@@ -13,7 +13,7 @@ use flower_api::{
     transport::{AdminRequest, AdminResponse, AdminTransport, Patience},
     wire::ReadClass,
 };
-use flower_engine::partition::Partition;
+use flower_engine::{deploy::Inputs, partition::Partition};
 use http::Method;
 
 use super::client::{Api, BufferedResponse, Chunks, Connector, NoAnswer};
@@ -83,6 +83,12 @@ impl AdminClient {
     /// See [`AdminError`].
     pub async fn deployment(&self, at: &Endpoint) -> Result<Option<ActiveDeployment>, AdminError> {
         let request = AdminRequest::get(path::DEPLOYMENT);
+        self.exchange(at, request).await?.decoded(at)
+    }
+
+    /// What each versioned derived value has read.
+    pub(crate) async fn derived_inputs(&self, at: &Endpoint) -> Result<Inputs, AdminError> {
+        let request = AdminRequest::get(path::DERIVED_INPUTS);
         self.exchange(at, request).await?.decoded(at)
     }
 

@@ -9,7 +9,7 @@ use clap::Args;
 use flower_api::manifest::Manifest;
 use flower_engine::{
     Deployment, Isolate,
-    deploy::{Difference, Impact, compare},
+    deploy::{Difference, Impact, Inputs, compare_with},
     jobs, js,
     lint::{self, Found},
 };
@@ -150,9 +150,13 @@ async fn differences(at: &AdminTarget, manifest: &Manifest) -> Result<Against, F
     let (hash, before) = running.map_or((None, Manifest::default()), |running| {
         (Some(running.hash), running.manifest)
     });
+    let inputs = match before.derived.values().any(|value| value.version.is_some()) {
+        true => client.derived_inputs(&at).await?,
+        false => Inputs::new(),
+    };
     Ok(Against {
         hash,
-        differences: compare(&before, manifest),
+        differences: compare_with(&before, manifest, &inputs),
     })
 }
 

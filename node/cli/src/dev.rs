@@ -6,6 +6,7 @@ use std::{
     ops::RangeInclusive,
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -35,6 +36,7 @@ mod cluster;
 mod form;
 mod layout;
 mod reporter;
+mod versions;
 mod watch;
 
 use clock::TestClock;
@@ -186,7 +188,7 @@ async fn session(
     prepared.tokens.set_provider(ProviderOptions::of(given));
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
     // Fail at once if another process holds the data directory.
-    let mut parts = parts(prepared, Duration::ZERO)
+    let mut parts = parts(prepared, given, Duration::ZERO)
         .await
         .map_err(|e| e.to_string())?;
     parts.node.consensus.standalone = true;
@@ -235,6 +237,7 @@ struct Dev {
     peer: String,
     url: String,
     limits: flower_server::config::CallLimits,
+    versions: Arc<Mutex<versions::Versions>>,
 }
 
 impl Dev {
@@ -246,6 +249,7 @@ impl Dev {
             peer: format!("127.0.0.1:{}", ports.peer),
             url: format!("http://127.0.0.1:{}", ports.client),
             limits: *limits,
+            versions: Arc::default(),
         }
     }
 
@@ -272,8 +276,14 @@ impl Dev {
         match self.active(&call, reporter).await {
             Ok(deployed) => {
                 reporter.deployed(&self.app, &deployed);
-                let limits = self.limits;
-                let look = move || bundle::inspect_bundle(&source, &limits);
+                let (limits, versions) = (self.limits, self.versions.clone());
+                let look = move || {
+                    let (manifest, mut found) = bundle::inspect_bundle(&source, &limits)?;
+                    found
+                        .advice
+                        .extend(versions.lock().ok()?.deployed(&source, &manifest, &limits));
+                    Some((manifest, found))
+                };
                 let looked = tokio::task::spawn_blocking(look).await;
                 if let Some((manifest, found)) = looked.ok().flatten() {
                     reporter.found(&self.app, &bundle::errors(&found), &found.advice);

@@ -15,7 +15,7 @@ pub(super) async fn footprint(at: AdminTarget, output: Output) -> Result<(), Fai
     let report = showing("querying the node", client.report(&at)).await?;
     match output {
         Output::Json => print::json(
-            &json!({ "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity }),
+            &json!({ "footprint": report.footprint, "disk": report.disk, "capacity": report.capacity, "resources": report.resources }),
         ),
         Output::Text => {
             print::line(text(&report));
@@ -99,7 +99,14 @@ fn outlook(report: &Report) -> String {
     let memory = capacity
         .recommended_memory_bytes
         .map(|bytes| format!("\nRecommended memory limit: {}.", print::bytes(bytes)));
-    disk.into_iter().chain(memory).collect()
+    let format = report.resources.and_then(|resources| {
+        let format = resources.storage_format?.name();
+        Some(match resources.conversion_pending {
+            true => format!("\nThe state file is still {format}; convert it with `flower compact` and a restart."),
+            false => format!("\nThe state file is {format}."),
+        })
+    });
+    format.into_iter().chain(disk).chain(memory).collect()
 }
 
 fn ratios(now: &Footprint) -> String {

@@ -240,11 +240,12 @@ async fn until_stopped(
     given: &Given,
     consensus: Option<Handle>,
 ) -> Result<Stop, Fatal> {
-    let policy = Policy::of(&prepared.config);
+    let spare_files = open_files::spare(&prepared.config);
+    let policy = Policy::of(&prepared.config).with_watches(&prepared.config, given, spare_files);
     prepared.tokens.set_provider(ProviderOptions::of(given));
     let mut signals = Signals::new()?;
     let mut parts = tokio::select! {
-        parts = parts(prepared, LOCK_TIMEOUT) => parts?,
+        parts = parts(prepared, given, LOCK_TIMEOUT) => parts?,
         name = signals.next() => {
             info!(signal = name, "stopped while waiting for the data directory lock");
             return Ok(Stop::Exit);

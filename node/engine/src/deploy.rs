@@ -21,9 +21,10 @@ use crate::{
 pub use active::ActiveCache;
 pub(crate) use build::Step;
 pub use build::{Build, FailedBuild, failed, pending};
-pub use compare::{Difference, Impact, compare};
+pub use compare::{Difference, Impact, compare, compare_with};
 pub use duplicates::DuplicateSearch;
 pub use history::previous;
+pub use kept::{Inputs, inputs};
 pub use layout::Layout;
 pub use page::{Evaluated, Hopeless, Page, PageEnd, PageError, PageTask, page};
 #[cfg(feature = "planted")]
@@ -54,9 +55,10 @@ pub struct Deployment {
     /// Revision of the entry that stored it.
     pub revision: Revision,
     /// Stored index names, by `table.index`. An index that is dropped and declared again gets a new
-    /// name, so that leftover entries are never read.
+    /// name, so that leftover entries are never read. Keys that start with `#` hold the generations
+    /// of kept derived values.
     pub index_names: BTreeMap<String, String>,
-    /// The generation of its cells.
+    /// The generation of the cells that it builds.
     pub generation: Generation,
     #[cfg(feature = "planted")]
     #[doc(hidden)]
@@ -252,6 +254,7 @@ mod duplicates;
 pub(crate) mod fill;
 mod history;
 mod jobs;
+mod kept;
 pub(crate) mod layout;
 mod page;
 mod plan;
@@ -262,4 +265,5 @@ mod staging;
 mod sweep;
 #[cfg(test)]
 mod tests;
+mod unlink;
 pub(crate) mod walk;

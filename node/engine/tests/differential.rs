@@ -172,7 +172,7 @@ fn a_backfill_between_calls_matches_the_reference() {
     let failure_report =
         |seed: u64, why: String| panic!("FLOWER_DIFFERENTIAL_SEED={seed} fails {why}");
     if let Some(seed) = number("FLOWER_DIFFERENTIAL_SEED") {
-        let played = with_stack(1, || deployments::play(seed)).remove(0);
+        let played = with_stack(1, || deployments::play(seed, false)).remove(0);
         played.unwrap_or_else(|why| failure_report(seed, why));
         return;
     }
@@ -187,7 +187,7 @@ fn a_backfill_between_calls_matches_the_reference() {
                 return tally;
             }
             let seed = first_seed().wrapping_add(case);
-            let played = deployments::play(seed);
+            let played = deployments::play(seed, false);
             tally += played.unwrap_or_else(|why| failure_report(seed, why));
         }
     });
@@ -205,6 +205,30 @@ fn a_backfill_between_calls_matches_the_reference() {
             "'{shape}' was met {times} times in {cases} deployments; at least {least}"
         );
     }
+}
+
+#[test]
+fn a_backfill_that_keeps_versioned_values_matches_the_reference() {
+    let steps = number("FLOWER_DIFFERENTIAL_STEPS").unwrap_or(DEFAULT_STEPS);
+    let seeds = match number("FLOWER_DIFFERENTIAL_SEED") {
+        Some(seed) => vec![seed],
+        None => (0..2 * DEPLOYMENTS * steps / STEPS)
+            .map(|n| first_seed().wrapping_add(n))
+            .collect(),
+    };
+    let tally = with_stack(1, || {
+        let mut tally = deployments::Tally::default();
+        for seed in &seeds {
+            let played = deployments::play(*seed, true);
+            tally +=
+                played.unwrap_or_else(|why| panic!("FLOWER_DIFFERENTIAL_SEED={seed} fails {why}"));
+        }
+        tally
+    })
+    .remove(0);
+    println!("{tally:?}");
+    assert!(tally.kept >= required_coverage(steps), "{tally:?}");
+    assert!(tally.restarted > 0 || steps < STEPS, "{tally:?}");
 }
 
 /// The reported case must still fail, with the irrelevant parts removed.

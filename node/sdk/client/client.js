@@ -1006,6 +1006,32 @@ function batchResponse({ status, revision, resultKept, result, problem }) {
 }
 
 /**
+ * Applies a watch's JSON Patch to `value` in place, and returns the result.
+ * @param {unknown} value
+ * @param {{ op: "add" | "remove" | "replace", path: string, value?: unknown }[]} patch
+ */
+function patched(value, patch) {
+  const root = { "": value };
+  for (const { op, path, value } of patch) {
+    const names = path.split("/").map((name) => name.replaceAll("~1", "/").replaceAll("~0", "~"));
+    const last = names.pop();
+    const parent = names.reduce(
+      (outer, name) => Object.getOwnPropertyDescriptor(outer, name).value,
+      root,
+    );
+    if (Array.isArray(parent)) {
+      parent.splice(Number(last), op === "add" ? 0 : 1, ...(op === "remove" ? [] : [value]));
+    } else if (op === "remove") {
+      delete parent[last];
+    } else {
+      const member = { value, enumerable: true, writable: true, configurable: true };
+      Object.defineProperty(parent, last, member);
+    }
+  }
+  return root[""];
+}
+
+/**
  * A browser allows six HTTP/1.1 connections to a host across all tabs, and a watch stream holds one.
  * Streams therefore announce themselves to the other tabs. The newest stay open and the others poll.
  * A tab that becomes visible counts as new.
@@ -1226,7 +1252,7 @@ class Watcher {
       const queries = [...this.#queries.keys()].map((id) => this.#wanted(id));
       const response = await this.#client.send({
         method: "POST",
-        path: "/watch",
+        path: "/watch?patches=true",
         headers: last > 0 ? { "last-event-id": String(last) } : {},
         body: `{"queries":[${queries.join(",")}]}`,
         signal: cut.signal,
@@ -1288,11 +1314,21 @@ class Watcher {
         this.#tell();
         return undefined;
       case "step":
+        for (const change of told.changes) {
+          const query = this.#queries.get(change.q);
+          if (query === undefined || change.patch === undefined) continue;
+          if (query.base?.etag !== change.base) {
+            query.etag = undefined;
+            return 0;
+          }
+          change.value = patched(JSON.parse(query.base.text), change.patch);
+        }
         this.#reach(told.to);
         for (const { q, etag, value } of told.changes) {
           const query = this.#queries.get(q);
           if (query === undefined) continue;
           query.etag = etag;
+          query.base = { etag, text: JSON.stringify(value) };
           query.told = {};
           call(() => query.onValue(value, { revision: told.to }));
         }

@@ -27,7 +27,7 @@ export function table(name, fields, { indexes = {} } = {}) {
   return declared;
 }
 
-const OPTIONS = ["materialize", "index", "onError"];
+const OPTIONS = ["materialize", "index", "onError", "version"];
 
 export function derived(name, key, type, handler, options = {}) {
   taken(name);

@@ -4,41 +4,73 @@ mod advice;
 mod forecast;
 mod history;
 pub mod limits;
+mod pressure;
 
 use std::{sync::Arc, time::Duration};
 
-use flower_api::{capacity::Capacity, sizing::MemoryPlan};
+use flower_api::{
+    capacity::{Capacity, Resources},
+    sizing::{CachePolicy, MemoryPlan},
+};
 use flower_store::compaction;
 use parking_lot::Mutex;
 
-use crate::{env::Fatal, group::Group};
+use crate::{
+    env::{Fatal, Mono},
+    group::Group,
+    host::{footprint::Meter, release_free_memory},
+    partition::read::watch::Watches,
+};
 use history::{History, Sample};
+use limits::Policy;
+use pressure::Pressure;
 
 const SAMPLE_EVERY: Duration = Duration::from_secs(2);
+const PAGE_BYTES: u64 = 4096;
 
 /// Samples a node's usage, and resizes its caches.
 pub(crate) struct Monitor {
     group: Arc<Group>,
+    watches: Watches,
+    meter: Meter,
     sizing: Mutex<Sizing>,
+    /// Held while the caches are resized.
+    resizing: tokio::sync::Mutex<()>,
 }
 
 /// The part of a node's sizing that changes while it runs.
 struct Sizing {
     plan: Option<MemoryPlan>,
+    /// Set once the node follows its limits.
+    policy: Option<Policy>,
+    /// A lower limit that was announced, and when that lapses.
+    announced: Option<(u64, Mono)>,
+    pressure: Pressure,
     target_workers: u32,
     history: History,
 }
 
 impl Monitor {
-    pub(crate) fn new(group: &Arc<Group>, plan: Option<MemoryPlan>) -> Self {
+    pub(crate) fn new(
+        group: &Arc<Group>,
+        watches: &Watches,
+        meter: &Meter,
+        plan: Option<MemoryPlan>,
+    ) -> Self {
         let sizing = Sizing {
             plan,
+            policy: None,
+            announced: None,
+            pressure: Pressure::default(),
             target_workers: group.settings.workers,
             history: History::default(),
         };
         Self {
             group: group.clone(),
+            watches: watches.clone(),
+            meter: meter.clone(),
             sizing: sizing.into(),
+            resizing: tokio::sync::Mutex::default(),
         }
     }
 
@@ -58,17 +90,24 @@ impl Monitor {
         {
             let view = self.group.consensus.view();
             let state = self.group.consensus.committed_stats();
+            // The kernel's cache serves most misses of the page cache.
+            let read = self.meter.disk_read_bytes().map(|bytes| bytes / PAGE_BYTES);
+            let misses = read.unwrap_or(state.page_cache.misses);
+            let fits = self
+                .plan()
+                .is_some_and(|plan| state.file_bytes < plan.headroom_bytes / 2);
             let sample = Sample {
                 at: self.group.now(),
                 used_bytes: self.group.consensus.used_beside_log(),
                 stored_bytes: state.totals.stored_bytes(),
+                encoded_bytes: view.encoded_bytes(),
                 receipt_bytes: state.receipt_bytes,
                 receipts: state.receipts,
                 revision: view.revision().0,
-                hits: state.value_cache.hits + state.page_cache.hits,
-                misses: state.page_cache.misses,
-                evictions: state.page_cache.evictions,
-                cached_bytes: state.value_cache.bytes + state.page_cache.bytes,
+                lookups: state.value_cache.hits + state.page_cache.hits + state.page_cache.misses,
+                misses,
+                evictions: if fits { 0 } else { state.page_cache.evictions },
+                cached_bytes: state.value_cache.bytes + state.file_bytes,
             };
             // Catching up is not growth, and installing a snapshot resets the cache counters.
             let installed = std::mem::replace(&mut snapshots, view.images_received()) != snapshots;
@@ -88,44 +127,65 @@ impl Monitor {
         let sizing = self.sizing.lock();
         let window = sizing.history.window();
         let retention = Duration::from_millis(self.group.settings.retention_ms);
+        let cache = sizing
+            .policy
+            .map_or_else(CachePolicy::default, |policy| policy.cache);
         Capacity {
             workers: self.group.settings.workers,
             target_workers: sizing.target_workers,
             recommended_memory_bytes: window
                 .zip(sizing.plan)
-                .and_then(|(window, plan)| advice::memory_limit(&window, &plan)),
+                .and_then(|(window, plan)| advice::memory_limit(&window, &plan, cache)),
             forecast: window
                 .and_then(|window| forecast::project(&window, &consensus.disk(), retention)),
             log_bytes: consensus.log_stats().log_bytes,
             snapshot_bandwidth_bytes: consensus.snapshot_bandwidth(),
             snapshot_seconds_left: consensus.snapshot_seconds_left(),
             compaction: consensus.me().compaction(),
-            compaction_needs_bytes: compaction::needs_bytes(consensus.view().committed_totals()),
+            compaction_needs_bytes: compaction::needs_bytes_on(
+                &*self.group.env.disk,
+                &consensus.view(),
+            ),
         }
     }
 
-    /// Applies a new memory plan to the caches that can be resized while open.
-    async fn resize(&self, plan: MemoryPlan) {
-        self.group
-            .queries
-            .registry()
-            .resize_cache(plan.query_cache_bytes);
-        self.group
-            .consensus
-            .recent()
-            .with(|ring| ring.resize(plan.recent_bytes));
-        self.group
-            .consensus
-            .resize_value_cache(plan.value_cache_bytes)
-            .await;
-        let mut sizing = self.sizing.lock();
-        if sizing
-            .plan
-            .replace(plan)
-            .is_some_and(|old| old.limit_bytes != plan.limit_bytes)
-        {
-            // Misses under the old limit must not justify raising the new one.
-            sizing.history = History::default();
+    /// The resources section of the node's report.
+    pub(crate) fn resources(&self) -> Resources {
+        let storage_format = self.group.consensus.view().storage_format();
+        let formats = storage_format.zip(self.group.env.disk.storage_format());
+        let sizing = self.sizing.lock();
+        Resources {
+            storage_format,
+            conversion_pending: formats.is_some_and(|(actual, wanted)| actual != wanted),
+            min_memory_bytes: (sizing.policy.zip(sizing.plan))
+                .map(|(policy, plan)| policy.min_limit(&plan)),
+            watch_limit: self.watches.limit(),
+            cache_sheds: sizing.pressure.sheds(),
         }
+    }
+
+    /// Applies a memory plan, less what pressure has shed, to the caches that can be resized.
+    async fn resize(&self, plan: MemoryPlan) {
+        let (pressure, policy) = {
+            let mut sizing = self.sizing.lock();
+            let old = sizing.plan.replace(plan);
+            if old.is_some_and(|old| old.limit_bytes != plan.limit_bytes) {
+                // Misses under the old limit must not justify raising the new one.
+                sizing.history = History::default();
+                sizing.pressure.restore();
+            }
+            (sizing.pressure, sizing.policy)
+        };
+        if let Some(limits) = policy.and_then(|policy| policy.watch_limits(&plan)) {
+            self.watches.resize(limits);
+        }
+        let (consensus, queries) = (&self.group.consensus, &self.group.queries);
+        let results = pressure.remaining(plan.query_cache_bytes);
+        queries.registry().resize_cache(results);
+        let recent = pressure.remaining(plan.recent_bytes);
+        consensus.recent().with(|ring| ring.resize(recent));
+        let values = pressure.remaining(plan.value_cache_bytes);
+        consensus.resize_value_cache(values).await;
+        release_free_memory();
     }
 }

@@ -10,6 +10,7 @@ mod removal;
 mod restored;
 mod restorer;
 mod rollout;
+mod roster;
 pub(crate) mod rpc;
 mod staging;
 mod status;
@@ -43,14 +44,15 @@ pub(crate) struct Coordinator {
     registering: tokio::sync::Mutex<()>,
     /// Held while a partition is created in a group of this node's choice.
     placing: tokio::sync::Mutex<()>,
+    roster: tokio::sync::Mutex<roster::Roster>,
 }
 
 impl Coordinator {
     pub fn new(group: &Arc<Group>, backups: &Arc<Backups>) -> Self {
-        let settings = &group.settings;
-        let (response_bytes, streams) = (settings.response_bytes(), settings.watches.watches);
+        let response_bytes = group.settings.response_bytes();
         Self {
-            groups: Groups::new(&group.env, &group.consensus, response_bytes, streams),
+            groups: Groups::new(&group.env, &group.consensus, response_bytes),
+            roster: tokio::sync::Mutex::default(),
             validator: Arc::new(Validator::new(group.clone())),
             restorer: Arc::new(Restorer::new(group.clone(), backups.clone())),
             registering: tokio::sync::Mutex::default(),

@@ -68,6 +68,12 @@ impl Host {
     }
 }
 
+/// Returns the allocator's free memory to the system.
+pub(crate) fn release_free_memory() {
+    #[cfg(feature = "mimalloc")]
+    allocator::collect();
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -124,6 +124,14 @@ impl Front {
         front
     }
 
+    /// Stops counting the HTTP/1.1 connections of watches, which the watch limit bounds.
+    pub(crate) fn exempt_watch_connections(&self) {
+        self.0
+            .connections
+            .exempts_watches
+            .store(true, Ordering::Relaxed);
+    }
+
     /// Opens a port and returns its address.
     ///
     /// # Errors

@@ -21,7 +21,7 @@ mod timers;
 pub(crate) use observed::Clocks;
 pub use observed::{CacheUse, FileUse, Observed, WatchStats};
 pub use table::{Kind, METRICS, Metric};
-pub(crate) use tenants::{Activity, QuotaKind, TenantSample, Tenants};
+pub(crate) use tenants::{Activity, QuotaKind, TOP_TENANTS, TenantSample, Tenants};
 
 /// The kind of a client call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

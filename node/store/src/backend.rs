@@ -12,19 +12,22 @@ use std::{
     },
 };
 
+use flower_api::capacity::StorageFormat;
 use parking_lot::Mutex;
 use redb::{Builder, ReadableDatabase, StorageBackend, TableHandle, WriteTransaction};
 
 use crate::{
     disk::{Disk, FileName},
     error::OpenError,
-    tables::{FIRST_FORMAT, FORMAT, JOURNALED_FORMAT, OWN, own},
+    tables::{DENSE_FORMAT, FIRST_FORMAT, FORMAT, JOURNALED_FORMAT, OWN, own},
     upgrade,
 };
 
 /// An open file.
 pub(crate) struct OpenFile {
     pub(crate) db: redb::Database,
+    /// The format that an empty state takes; `None` leaves that to the group.
+    pub(crate) wanted: Option<StorageFormat>,
     sealed: Arc<AtomicBool>,
 }
 
@@ -76,7 +79,11 @@ pub(crate) fn open(
         upgrade::from_old(&db, file, old).map_err(|e| OpenError::from_redb(file, e))?;
     }
     Ok(Found {
-        open: OpenFile { db, sealed },
+        open: OpenFile {
+            db,
+            wanted: disk.storage_format(),
+            sealed,
+        },
         walked: walked.get() && begun,
     })
 }
@@ -113,6 +120,7 @@ fn probe(disk: &dyn Disk, file: FileName) -> Result<Option<u64>, OpenError> {
         Stored::Nothing => Ok(None),
         Stored::Format(known @ FIRST_FORMAT..=FORMAT) => Ok(Some(known)),
         Stored::Format(JOURNALED_FORMAT) if file == FileName::Log => Ok(Some(FORMAT)),
+        Stored::Format(DENSE_FORMAT) if file != FileName::Log => Ok(Some(FORMAT)),
         Stored::Format(found) => Err(OpenError::UnknownFormat {
             file,
             found,

@@ -1,12 +1,13 @@
 //! Compaction of the state file. redb reuses freed pages but rarely returns them, so the state is
-//! rewritten as a snapshot would be, and a crash-safe rename replaces the old file.
+//! rewritten as a snapshot would be, and a crash-safe rename replaces the old file. The copy
+//! has the configured format, so this also converts a file.
 
 use flower_api::{
-    capacity::{Compaction, CompactionResult},
+    capacity::{Compaction, CompactionResult, StorageFormat},
     limits::MIB,
 };
 
-use crate::{Fatal, OpenDir, Totals, Verified};
+use crate::{Disk, Fatal, OpenDir, StateView, Totals, Verified};
 
 /// Page cache of the new file while it is written.
 const CACHE_BYTES: u64 = 16 * MIB;
@@ -16,14 +17,43 @@ pub fn needs_bytes(totals: &Totals) -> u64 {
     totals.stored_bytes() / 2 * 3 + totals.all_records() * 8 + 8 * MIB
 }
 
+/// Like [`needs_bytes`], for a copy of `view` in the format that `disk` asks for.
+pub fn needs_bytes_on(disk: &dyn Disk, view: &StateView) -> u64 {
+    match (view.storage_format(), disk.storage_format()) {
+        (Some(StorageFormat::Dense), None | Some(StorageFormat::Dense)) => {
+            view.encoded_bytes() / 2 * 3 + 8 * MIB
+        }
+        _ => needs_bytes(view.committed_totals()),
+    }
+}
+
 impl OpenDir {
-    /// Runs a scheduled compaction. Call it before applying any entry. If the copy fails, the old
+    /// Whether the state file has another format than the configured one.
+    pub fn needs_conversion(&self) -> bool {
+        let formats = (self.dir.disk().storage_format()).zip(self.state.view().storage_format());
+        formats.is_some_and(|(wanted, actual)| wanted != actual)
+    }
+
+    /// Whether a compaction is scheduled, or a conversion is needed and can run. After a failure,
+    /// only a scheduled compaction converts the file.
+    pub fn is_compaction_due(&self) -> bool {
+        let Compaction { pending, last } = self.dir.compaction();
+        let disk = &**self.dir.disk();
+        let has_room = || {
+            let needed = needs_bytes_on(disk, &self.state.view());
+            disk.space().is_ok_and(|space| space.free >= needed)
+        };
+        let failed = last.is_some_and(|last| last.error.is_some());
+        pending || (self.needs_conversion() && !failed && has_room())
+    }
+
+    /// Runs a compaction that [is due](Self::is_compaction_due). Call it before applying any entry. If the copy fails, the old
     /// file stays in use and the identity records why.
     ///
     /// # Errors
     /// When the disk fails while the identity is saved or the files are swapped.
     pub fn compact_if_pending(&mut self, now_ms: u64) -> Result<(), Fatal> {
-        if !self.dir.compaction().pending {
+        if !self.is_compaction_due() {
             return Ok(());
         }
         let stats = self.state.stats();

@@ -15,6 +15,7 @@ use std::{
     },
 };
 
+use flower_api::capacity::StorageFormat;
 use redb::{StorageBackend, backends::FileBackend};
 
 /// The files of a data directory.
@@ -145,6 +146,14 @@ pub trait Disk: Send + Sync {
     /// # Errors
     /// When the system refuses.
     fn space(&self) -> io::Result<DiskSpace>;
+
+    /// The format that the state file must have; `None` accepts either.
+    fn storage_format(&self) -> Option<StorageFormat> {
+        None
+    }
+
+    /// Asks the operating system to evict the files from its cache.
+    fn evict_cache(&self) {}
 }
 
 /// A directory of the real file system, locked for this process.
@@ -153,6 +162,7 @@ pub struct RealDisk {
     dir: PathBuf,
     /// The directory lock, held for as long as any of its files is open.
     lock: Arc<File>,
+    format: Option<StorageFormat>,
 }
 
 /// An open file. It holds the directory lock, because its last owner may close it long after the
@@ -225,7 +235,17 @@ impl RealDisk {
             fs::TryLockError::Error(e) => about(&path, "cannot be locked", &e),
         })?;
         let lock = Arc::new(lock);
-        Ok(Self { dir, lock })
+        Ok(Self {
+            dir,
+            lock,
+            format: None,
+        })
+    }
+
+    /// Sets the result of [`Disk::storage_format`].
+    #[must_use]
+    pub fn with_storage_format(self, format: Option<StorageFormat>) -> Self {
+        Self { format, ..self }
     }
 
     /// The directory.
@@ -311,6 +331,20 @@ impl Disk for RealDisk {
 
     fn space(&self) -> io::Result<DiskSpace> {
         statvfs(&self.dir)
+    }
+
+    fn storage_format(&self) -> Option<StorageFormat> {
+        self.format
+    }
+
+    #[cfg(target_os = "linux")]
+    fn evict_cache(&self) {
+        use std::os::fd::AsRawFd;
+        let files = FileName::ALL.map(|file| File::open(self.path(file)));
+        for file in files.into_iter().flatten() {
+            // SAFETY: the call takes no pointers, and the descriptor is open.
+            unsafe { libc::posix_fadvise(file.as_raw_fd(), 0, 0, libc::POSIX_FADV_DONTNEED) };
+        }
     }
 }
 

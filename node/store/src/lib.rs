@@ -10,6 +10,7 @@ pub mod compaction;
 #[cfg(feature = "sim")]
 pub mod contract;
 pub mod data_dir;
+mod dense;
 pub mod disk;
 pub mod error;
 #[cfg(feature = "sim")]
@@ -31,6 +32,8 @@ mod view;
 pub use data_dir::{
     AdoptError, DataDir, DirReport, DirSettings, Identity, OpenDir, Opened, is_opening, went_back,
 };
+#[cfg(feature = "sim")]
+pub use dense::{is_block, sample_block};
 pub use disk::{Disk, DiskSpace, FileName, RealDisk};
 pub use error::{Fatal, OpenError};
 pub use image::{ImageError, ImageReader, Readable, Received, Receiving, Verified};

@@ -12,6 +12,7 @@ use std::{
     sync::Arc,
 };
 
+use flower_api::capacity::StorageFormat;
 use parking_lot::Mutex;
 use redb::StorageBackend;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
@@ -70,6 +71,7 @@ pub struct SimDisk {
     world: Arc<Mutex<World>>,
     /// The epoch that this handle is bound to; see [`Self::for_program`].
     bound: Option<u64>,
+    format: Option<StorageFormat>,
 }
 
 struct World {
@@ -142,6 +144,7 @@ impl SimDisk {
                 digest: 0,
             })),
             bound: None,
+            format: None,
         }
     }
 
@@ -150,8 +153,17 @@ impl SimDisk {
     pub fn for_program(&self) -> Self {
         let epoch = self.world.lock().epoch;
         Self {
-            world: self.world.clone(),
             bound: Some(epoch),
+            ..self.clone()
+        }
+    }
+
+    /// A handle with this result of [`Disk::storage_format`].
+    #[must_use]
+    pub fn with_storage_format(&self, format: Option<StorageFormat>) -> Self {
+        Self {
+            format,
+            ..self.clone()
         }
     }
 
@@ -500,6 +512,10 @@ impl Disk for SimDisk {
         world.change_names(vec![(file, Some(id))]);
         drop(world);
         self.sync_dir()
+    }
+
+    fn storage_format(&self) -> Option<StorageFormat> {
+        self.format
     }
 
     fn space(&self) -> io::Result<DiskSpace> {

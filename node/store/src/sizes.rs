@@ -102,6 +102,12 @@ impl Sizes {
         })
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = (&Partition, u64)> {
+        self.bytes
+            .iter()
+            .map(|(partition, bytes)| (partition, *bytes))
+    }
+
     /// Records that a write has changed the size of its record, unless a later step will see that.
     pub fn note(&self, changes: &mut Changes, Write { space, key, .. }: &Write, bytes: i64) {
         let is_ahead = |(at, next): &(Space, Vec<u8>)| (*space, &key[..]) >= (*at, &next[..]);

@@ -290,9 +290,16 @@ impl State {
     }
 
     /// Resizes the value cache, and the one that replaces it when a snapshot is installed.
+    /// Shrinking empties it.
     pub fn resize_value_cache(&mut self, bytes: u64) {
-        self.value_cache_bytes = bytes;
-        self.cache.resize(bytes);
+        if bytes < std::mem::replace(&mut self.value_cache_bytes, bytes) {
+            // Evicting only some values would leave the allocator's pages and the index in use.
+            let smaller = Arc::new(self.cache.successor(bytes));
+            self.views.publish(self.view().with_cache(smaller.clone()));
+            std::mem::replace(&mut self.cache, smaller).resize(0);
+        } else {
+            self.cache.resize(bytes);
+        }
     }
 
     /// Sizes and counters. Computing the sums may read the disk.
@@ -304,7 +311,7 @@ impl State {
     pub fn committed_stats(&self) -> StateStats {
         let cache = self.open.db.cache_stats();
         let file_bytes = self.disk.len(FILE).ok().flatten().unwrap_or(0);
-        let usage = Usage::current(self.measured, file_bytes, &self.standing.totals);
+        let usage = Usage::current(self.measured, file_bytes, &self.view());
         StateStats {
             file_bytes,
             allocated_bytes: Some(usage.allocated),

@@ -9,6 +9,8 @@ pub(crate) const FORMAT: u64 = 3;
 /// The format of `raft.redb` while `raft.journal` may hold records that it lacks. Versions without
 /// a journal refuse it; a clean shutdown, or opening the log, restores [`FORMAT`].
 pub(crate) const JOURNALED_FORMAT: u64 = 100 + FORMAT;
+/// The format of a dense `state.redb`.
+pub(crate) const DENSE_FORMAT: u64 = 200 + FORMAT;
 /// The oldest format. Files of this and later formats are upgraded when opened.
 pub(crate) const FIRST_FORMAT: u64 = 1;
 
@@ -46,6 +48,8 @@ pub(crate) mod own {
     pub(crate) const JOURNAL: &[u8] = b"journal";
     /// `state.redb`: `view::Standing`, postcard.
     pub(crate) const STANDING: &[u8] = b"standing";
+    /// A dense `state.redb`: the size of all blocks, u64 big endian.
+    pub(crate) const BLOCK_BYTES: &[u8] = b"block_bytes";
     /// `state.redb`: position and bytes of the configuration, postcard.
     pub(crate) const MEMBERSHIP: &[u8] = b"membership";
 }

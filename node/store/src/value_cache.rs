@@ -81,6 +81,16 @@ impl ValueCache {
         }
     }
 
+    /// An empty cache that continues this one's counters.
+    pub(crate) fn successor(&self, capacity: u64) -> Self {
+        let ValueCacheStats { hits, misses, .. } = self.stats();
+        Self {
+            hits: hits.into(),
+            misses: misses.into(),
+            ..Self::new(capacity)
+        }
+    }
+
     /// Changes the capacity, evicting as needed. A disabled cache stays disabled.
     pub(crate) fn resize(&self, capacity: u64) {
         if let Some(entries) = &self.entries {

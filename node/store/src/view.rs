@@ -9,7 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_api::Revision;
+use flower_api::{Revision, capacity::StorageFormat};
 use flower_engine::{Direction, Patch, Space, View, ViewError, Write, view::Layers};
 use parking_lot::{Mutex, RwLock};
 use redb::ReadableDatabase;
@@ -19,6 +19,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 use self::{filter::Filter, stored::Stored};
 use crate::{
     backend::OpenFile,
+    dense,
     record::{LogPosition, Payload, last_writes},
     sizes::Sizes,
     tables::{OWN, own},
@@ -266,6 +267,33 @@ impl StateView {
     /// The position of the snapshot that this file was created from, if any.
     pub fn installed(&self) -> Option<LogPosition> {
         self.standing.installed
+    }
+
+    /// The file's format; `None` while it is empty and can take either.
+    pub fn storage_format(&self) -> Option<StorageFormat> {
+        match self.stored.block_bytes {
+            Some(_) => Some(StorageFormat::Dense),
+            None => (!dense::is_undecided(&self.standing.totals)).then_some(StorageFormat::Plain),
+        }
+    }
+    /// The size of the committed keys and values in the file's encoding.
+    pub fn encoded_bytes(&self) -> u64 {
+        let totals = &self.standing.totals;
+        let Some(blocks) = self.stored.block_bytes else {
+            return totals.stored_bytes();
+        };
+        let plain = Space::ALL
+            .into_iter()
+            .filter(|space| !dense::is_packed(*space));
+        blocks + plain.map(|space| totals.bytes_in(space)).sum::<u64>()
+    }
+
+    /// The same state, read through another cache.
+    pub(crate) fn with_cache(&self, cache: Arc<ValueCache>) -> Self {
+        Self {
+            cache,
+            ..self.with_patches([], &self.standing, None)
+        }
     }
 
     pub(crate) fn standing(&self) -> &Standing {

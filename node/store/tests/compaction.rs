@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use flower_engine::{PatchBuilder, Space};
+use flower_api::capacity::StorageFormat::{Dense, Plain};
+use flower_engine::{PatchBuilder, Space, View};
 use flower_store::{Disk, OpenDir, SimDisk, sim_disk::Fault};
 
-use crate::common::{entry, open_dir, record};
+use crate::common::{Chance, entry, open_dir, record};
 
 /// A directory in which nine of every ten rows were deleted, with a compaction scheduled.
 fn sparse(disk: &Arc<dyn Disk>, rows: u32) -> OpenDir {
@@ -65,5 +66,88 @@ fn a_power_cut_at_any_step_keeps_the_data() {
             assert!(step > 10, "only {step} steps were interrupted");
             break;
         }
+    }
+}
+
+#[test]
+fn a_conversion_in_either_direction_survives_a_power_cut_at_any_step() {
+    for (from, to) in [(Plain, Dense), (Dense, Plain)] {
+        for step in 0.. {
+            let sim = SimDisk::new(step);
+            let disk = |format| Arc::new(sim.with_storage_format(format)) as Arc<dyn Disk>;
+            let mut open = sparse(&disk(Some(from)), 200);
+            open.compact_if_pending(4).unwrap();
+            let before = (open.state.applied(), *open.state.view().totals());
+            drop(open);
+            let mut open = open_dir(&disk(Some(to)));
+            assert_eq!(open.state.view().storage_format(), Some(from));
+            sim.fail_after(step, Fault::PowerCut);
+            let finished = open.compact_if_pending(5).is_ok();
+            sim.cut_power();
+            drop(open);
+            // After a failure, it takes a request to try again.
+            let mut open = open_dir(&disk(Some(to)));
+            if open.needs_conversion() {
+                open.dir.schedule_compaction().unwrap();
+            }
+            open.compact_if_pending(6).unwrap();
+            drop(open);
+            let mut open = open_dir(&disk(None));
+            open.compact_if_pending(7).unwrap();
+            let view = open.state.view();
+            assert_eq!(
+                (view.applied(), view.recount().unwrap()),
+                before,
+                "step {step}"
+            );
+            assert_eq!(view.storage_format(), Some(to), "step {step}");
+            if finished {
+                assert!(step > 10, "only {step} steps were interrupted");
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_dense_file_is_smaller_than_its_records_even_with_random_text() {
+    let sim = SimDisk::new(1);
+    let disk = |format| Arc::new(sim.with_storage_format(format)) as Arc<dyn Disk>;
+    let (mut open, mut fill, mut chance) = (open_dir(&disk(None)), PatchBuilder::new(), Chance(7));
+    let key = |row: u32| format!("_\0accounts\0{row:016}\0r").into_bytes();
+    let mut values = Vec::new();
+    for row in 0..20_000 {
+        let text: String = (0..84)
+            .map(|_| char::from(b'#' + chance.below(56) as u8))
+            .collect();
+        values.push(format!(
+            r#"{{"account":{row},"balance":0,"filler":"{text}"}}"#
+        ));
+        fill.put(
+            Space::Data,
+            key(row),
+            values[row as usize].clone().into_bytes(),
+        );
+    }
+    let record = record(1, 0, entry(1, vec![fill]));
+    open.log.append([record.clone()]);
+    open.state.apply(record.position, &record.payload).unwrap();
+    open.state.checkpoint(open.log.flush().unwrap()).unwrap();
+    assert!(!open.needs_conversion() && !open.is_compaction_due());
+    assert_eq!(open.state.view().storage_format(), Some(Plain));
+    drop(open);
+    let mut open = open_dir(&disk(Some(Dense)));
+    open.compact_if_pending(1).unwrap();
+    let view = open.state.view();
+    assert!(
+        view.encoded_bytes() < 20_000 * 110,
+        "{}",
+        view.encoded_bytes()
+    );
+    for (row, value) in (0..).zip(&values) {
+        assert_eq!(
+            view.get(Space::Data, &key(row)).unwrap().unwrap(),
+            value.as_bytes()
+        );
     }
 }

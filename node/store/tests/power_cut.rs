@@ -4,6 +4,7 @@
 use std::{collections::BTreeMap, process::Command, sync::Arc};
 
 use bytes::Bytes;
+use flower_api::capacity::StorageFormat;
 use flower_store::{
     Bounds, DirSettings, Disk, Fatal, FileName, ImageReader, LogPosition, LogRecord, OpenDir,
     Received, Receiving, SimDisk, StateView, Totals, sim_disk::Fault,
@@ -356,10 +357,10 @@ impl<'a> Life<'a> {
     }
 }
 
-/// Runs `lives` consecutive periods on one disk, each ended by a power cut.
-fn campaign(truth: &Truth, seed: u64, lives: u64, cuts: &mut Cuts) {
+/// Runs [`LIVES`] consecutive periods on one disk, each ended by a power cut.
+fn campaign(truth: &Truth, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
     let reached = &mut cuts.reached;
-    let sim = SimDisk::new(seed);
+    let sim = SimDisk::new(seed).with_storage_format(Some(format));
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     let settings = DirSettings {
         // If all pages fit in the cache, an apply rarely touches the disk and few cuts would hit
@@ -372,7 +373,7 @@ fn campaign(truth: &Truth, seed: u64, lives: u64, cuts: &mut Cuts) {
     };
     let mut open = open_dir_with(&disk, &settings);
     let mut steps = 0;
-    for number in 0..lives {
+    for number in 0..LIVES {
         if seed % 3 != 1 {
             open.log.start_journal(&*disk, seed).unwrap();
         }
@@ -429,20 +430,30 @@ fn campaign(truth: &Truth, seed: u64, lives: u64, cuts: &mut Cuts) {
     let view = open.state.view();
     assert!(view.applied() <= end.max(view.installed()));
     assert_eq!(*view.totals(), truth.totals(view.applied()), "seed {seed}");
+    assert!(view.storage_format().is_none_or(|actual| actual == format));
     cuts.steps += steps;
 }
 
 #[test]
 fn durable_data_survives_and_opening_is_bounded() {
+    cut_power(StorageFormat::Plain);
+}
+
+#[test]
+fn durable_data_survives_in_the_dense_format() {
+    cut_power(StorageFormat::Dense);
+}
+
+fn cut_power(format: StorageFormat) {
     let truth = Truth::new();
     let mut cuts = Cuts::default();
     let requested = std::env::var(CUTS).ok();
     let count: u64 = requested.map_or(500, |requested| requested.parse().expect(CUTS));
     for seed in 1..=count.div_ceil(LIVES) {
-        campaign(&truth, seed, LIVES, &mut cuts);
+        campaign(&truth, seed, format, &mut cuts);
     }
     println!("{}", cuts.json());
-    if let Some(path) = std::env::var_os(KEEP) {
+    if let Some(path) = std::env::var_os(KEEP).filter(|_| format == StorageFormat::Dense) {
         std::fs::write(path, cuts.json() + "\n").expect(KEEP);
     }
     let reached = cuts.reached;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flower_api::{
     admin::{AdminApi, AdminError, Endpoint, OfMember, code},
-    capacity::{Compact, Tune},
+    capacity::{Compact, LowerMemory, Tune},
     ids::MemberId,
     partitions::{GroupAddresses, SetGroups},
 };
@@ -24,7 +24,7 @@ use super::{
     groups::Checks,
     metadata, observe,
     plan::{
-        Facts, Hold, Plan, Requeue, spread,
+        Facts, Hold, Plan, Requeue, resize, spread,
         tasks::{self, Task},
     },
 };
@@ -189,6 +189,28 @@ impl Runner<'_> {
         {
             self.annotate(ordinal, attempt(&observed.now.to_string()))
                 .await?;
+        }
+        // The node gives up the memory before the kernel takes it.
+        if let Some(limit_bytes) = resize::lower_memory(self.facts, ordinal) {
+            let member = observed
+                .member(ordinal)
+                .ok_or(Error::Incomplete("a pod's member id"))?;
+            let (admin, at) = self.admin(ordinal)?;
+            match admin
+                .lower_memory(
+                    &at,
+                    &LowerMemory {
+                        member,
+                        limit_bytes,
+                    },
+                )
+                .await
+            {
+                Ok(_) => {}
+                // It is still freeing memory.
+                Err(AdminError::Refused(problem)) if problem.retryable => return Ok(()),
+                Err(error) => return Err(self.failed("lowering the memory of", ordinal)(error)),
+            }
         }
         // Requests default to limits only when a pod is created.
         let mut resources = cluster.resources.clone();

@@ -152,6 +152,17 @@ fn pods(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effects) {
             }
         }
     }
+    if let Some(format) = new
+        .capacity
+        .format
+        .filter(|new| old.capacity.format != Some(*new))
+    {
+        let message = format!(
+            "converts the state files that are not {}; each pod needs room for a second copy",
+            format.name()
+        );
+        effects.add(Info, message);
+    }
     if old.app != new.app && new.app.is_some() {
         effects.add(Info, "deploys the bundle in spec.app");
     }

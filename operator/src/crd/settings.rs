@@ -34,6 +34,10 @@ pub struct Storage {
     /// Automatic compaction of the state file.
     #[serde(default)]
     pub compaction: Compaction,
+    /// Format of the state files. Setting it converts them by rolling restart. When absent, existing
+    /// groups keep theirs, and new ones are dense.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub format: Option<flower_api::capacity::StorageFormat>,
 }
 
 /// CEL that reads an int-or-string field as a quantity. `quantity(string(x))` would exceed the
@@ -55,6 +59,7 @@ impl Default for Storage {
             storage_class_name: None,
             auto_grow: None,
             compaction: Compaction::default(),
+            format: None,
         }
     }
 }

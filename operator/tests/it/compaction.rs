@@ -1,6 +1,6 @@
 //! Rolling compaction of state files.
 
-use flower_api::capacity::CompactionResult;
+use flower_api::capacity::{CompactionResult, Resources};
 use serde_json::json;
 
 use super::support::world::World;
@@ -97,5 +97,30 @@ async fn a_member_without_room_is_replaced_if_that_is_safe() {
         world.assert_holds(state);
         assert_eq!(world.calls("remove").len(), removed);
         assert!(world.calls("compact").is_empty() && world.is("Ready"));
+    }
+}
+
+#[tokio::test]
+async fn a_file_that_was_not_converted_at_startup_is_compacted_or_its_member_replaced() {
+    for (free_mib, compactions, removals) in [(300, 1, 0), (100, 0, 1)] {
+        let storage = json!({ "format": "Dense", "storageClassName": "rigid" });
+        let mut world = World::sizable(json!({ "storage": storage })).await;
+        let set = world.api.get(super::support::world::SET).unwrap();
+        let env = set["spec"]["template"]["spec"]["containers"][0]["env"].as_array();
+        assert!(
+            env.unwrap()
+                .contains(&json!({ "name": "FLOWER_STORAGE_FORMAT", "value": "dense" }))
+        );
+        world.node(1, |node| {
+            node.resources = Some(Resources {
+                conversion_pending: true,
+                ..Resources::default()
+            });
+            (node.free_bytes, node.capacity.compaction_needs_bytes) = (free_mib << 20, 200 << 20);
+        });
+        world.run(12).await;
+        world.assert_holds("AsDesired");
+        assert_eq!(world.calls("compact").len(), compactions);
+        assert_eq!(world.calls("remove").len(), removals);
     }
 }

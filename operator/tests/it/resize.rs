@@ -1,5 +1,6 @@
 //! Changes of `spec.resources`: in place where possible, by restart otherwise.
 
+use flower_api::capacity::Resources;
 use serde_json::{Value, json};
 
 use super::support::{
@@ -117,4 +118,28 @@ async fn a_new_worker_count_restarts_a_pod_unless_someone_else_resized_it() {
         resources(&mut world.api.get(&pod(2)).unwrap())["limits"]["memory"],
         "4Gi"
     );
+}
+
+#[tokio::test]
+async fn memory_is_lowered_in_place_once_the_node_has_freed_it() {
+    for (memory, restart) in [("300Mi", false), ("256Mi", true)] {
+        let mut world = World::sizable(json!({})).await;
+        let resources = Resources {
+            min_memory_bytes: Some(260 << 20),
+            ..Resources::default()
+        };
+        for ordinal in 0..3 {
+            world.node(ordinal, |node| {
+                (node.resources, node.busy_resizes) = (Some(resources), 2)
+            });
+        }
+        let before = world.uids("pods");
+        limit(&world, json!({ "memory": memory }));
+        world.run(1).await;
+        let mut first = world.api.get(&pod(0)).unwrap();
+        assert_eq!(self::resources(&mut first)["limits"]["memory"], "512Mi");
+        world.run(3).await;
+        assert_eq!(restarted(&mut world, &before).await, [restart; 3]);
+        assert_eq!(world.calls("lower 300").is_empty(), restart);
+    }
 }

@@ -4,17 +4,26 @@ use anyhow::{Result, ensure};
 use flower_api::{limits::MIB, report::Report};
 use serde_json::{Value, json};
 
-use super::{LIMIT, event, members, start, status};
+use super::{LIMIT, batches, event, members, start, status};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
+use crate::steady::Steady;
 use crate::tests::Test;
 
 /// The test.
 pub const TEST: Test = Test {
     name: "resize",
     in_ci: true,
-    description: "memory grows in place, a pod shrunk from outside restarts itself, and workers follow the CPU limit",
+    description: "memory grows in place, a pod shrunk below its page cache restarts itself, and workers follow the CPU limit",
     run: |fixture| Box::pin(run(fixture)),
+};
+
+/// A lower limit for full caches.
+pub const SHRINK: Test = Test {
+    name: "memory-shrinks",
+    in_ci: false,
+    description: "pods with full caches go from 1 GiB to 256 MiB under load, without a restart or a failed call",
+    run: |fixture| Box::pin(shrink(fixture)),
 };
 
 fn memory(mib: u64) -> Value {
@@ -40,14 +49,14 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.ready(LIMIT).await?;
 
     let (leader, _) = flower.wait_leader().await?;
-    let patch = json!({"spec": {"containers": [{"name": "flower", "resources": memory(320)}]}});
+    let patch = json!({"spec": {"containers": [{"name": "flower", "resources": memory(250)}]}});
     let target = ["-n", &fixture.namespace, "patch", "pod", &leader];
     let change = ["--subresource=resize", "-p", &patch.to_string()];
     fixture
         .cluster
         .kubectl(&[&target[..], &change].concat())
         .await?;
-    members(&flower, "the caches shrink", 1, sized_for(320)).await?;
+    members(&flower, "the caches shrink", 1, sized_for(250)).await?;
     ensure!(
         flower.wait_leader().await?.0 != leader,
         "{leader} kept its leadership"
@@ -68,6 +77,42 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.ready(LIMIT).await?;
     Ok(format!(
         "recommended {recommended}; {}",
+        load.finish().await?
+    ))
+}
+
+async fn shrink(fixture: Fixture) -> Result<String> {
+    let flower = Flower::new(&fixture, "db");
+    let spec = json!({"resources": memory(1_024), "storage": {"size": "3Gi"}});
+    let load = start(&flower, spec).await?;
+    batches(&flower, "fill", 900).await?;
+    batches(&flower, "read", 900).await?;
+    let before = flower
+        .wait_leader()
+        .await?
+        .1
+        .footprint
+        .resident_bytes
+        .unwrap_or(0)
+        / MIB;
+    ensure!(before > 256, "the leader uses only {before} MiB");
+    let (pods, steady) = (flower.incarnations().await?, Steady::start(&flower).await?);
+    let terms = flower.wait_leader().await?.1.term;
+
+    flower.change(json!({"resources": memory(256)})).await?;
+    members(&flower, "the caches shrink", 3, sized_for(256)).await?;
+    flower.ready(LIMIT).await?;
+    batches(&flower, "thin", 100).await?;
+    ensure!(
+        flower.incarnations().await? == pods,
+        "a container was restarted"
+    );
+    let (_, report) = flower.wait_leader().await?;
+    ensure!(report.term == terms, "the leader was restarted or replaced");
+    let after = report.footprint.resident_bytes.unwrap_or(0) / MIB;
+    let calls = steady.finish().await?;
+    Ok(format!(
+        "{before} MiB resident became {after}; {calls}; {}",
         load.finish().await?
     ))
 }

@@ -233,6 +233,7 @@ mod tests {
         let function = |kind, args| Function {
             allow: None,
             internal: false,
+            retention_ms: None,
             kind,
             args,
             returns: None,

@@ -30,6 +30,12 @@ pub(super) fn raise_and_fit(config: &mut Config) {
     );
 }
 
+/// The descriptors that remain when both ports are at their connection limit.
+pub(super) fn spare(config: &Config) -> u64 {
+    let open_files = rlimit::Resource::NOFILE.get().map_or(0, |(soft, _)| soft);
+    open_files.saturating_sub(2 * config.limits.connections + RESERVED)
+}
+
 /// The client port and the admin port each get half of the unreserved descriptors.
 fn connections_per_port(open_files: u64) -> u64 {
     let reserved = RESERVED.min(open_files / 2);

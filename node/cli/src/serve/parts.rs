@@ -11,7 +11,7 @@ use std::{
 };
 
 use flower_server::{
-    config::ServeSettings,
+    config::{Given, ServeSettings, storage_format},
     consensus::{ConsensusSettings, node::NodeSettings},
     env::{Env, Fatal, tls::Tls},
     info,
@@ -60,7 +60,11 @@ async fn open_disk(data: &Path, lock_timeout: Duration) -> io::Result<RealDisk> 
 ///
 /// # Errors
 /// When the directory cannot be used, or the system gives no randomness.
-pub(crate) async fn parts(prepared: Prepared, lock_timeout: Duration) -> Result<Parts, Fatal> {
+pub(crate) async fn parts(
+    prepared: Prepared,
+    given: &Given,
+    lock_timeout: Duration,
+) -> Result<Parts, Fatal> {
     let Prepared {
         config,
         plan,
@@ -74,6 +78,7 @@ pub(crate) async fn parts(prepared: Prepared, lock_timeout: Duration) -> Result<
             config.data.display()
         ))
     })?;
+    let disk = disk.with_storage_format(storage_format(given));
     let mut env = Env::real(Arc::new(disk)).map_err(|e| {
         Fatal::new(format!(
             "cannot read the system's random number generator: {e}"

@@ -46,6 +46,7 @@ fn report(member: u64, role: Role) -> Report {
         replayed_entries: 0,
         full_repairs: 0,
         partitioning: None,
+        resources: None,
         feature_levels: None,
         backup: None,
         tls: None,

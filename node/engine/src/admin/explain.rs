@@ -66,7 +66,7 @@ pub fn cell(
         Ok(id) => id,
         Err(why) => return Ok(Err(why)),
     };
-    let (space, at) = id.location(declared, deployment.generation);
+    let (space, at) = id.location(declared, deployment.generation_of(name));
     let stored = view.get(space, &at)?;
     let content = match &stored {
         Some(value) => Some(content(view, deployment, &id, value)?),
@@ -136,7 +136,7 @@ fn readers(
     deployment: &Deployment,
     id: &CellId,
 ) -> Result<(Vec<CellName>, bool), ViewError> {
-    let prefix = readers_of(deployment.generation, &cell_target(id));
+    let prefix = readers_of(deployment.reader_generation(), &cell_target(id));
     let range = KeyRange::of_prefix(&prefix);
     let (mut found, mut more) = (Vec::new(), false);
     view.scan(
@@ -146,7 +146,8 @@ fn readers(
         Direction::Forward,
         &mut |key, _| {
             more = found.len() == LISTED;
-            if !more && let Some(reader) = CellId::from_bytes(&key[prefix.len()..]) {
+            let reader = CellId::from_bytes(&key[prefix.len()..]).filter(|_| !more);
+            if let Some(reader) = reader.and_then(|stored| deployment.reader(stored)) {
                 found.push(named(deployment, &reader));
             }
             !more
@@ -226,7 +227,7 @@ fn record(deployment: &Deployment, space: Space, key: &[u8]) -> Option<Read> {
         });
     }
     let (id, of) = CellId::at(space, key)?;
-    (of == deployment.generation).then(|| Read::Cell(named(deployment, &id)))
+    (of == deployment.generation_of(id.name())).then(|| Read::Cell(named(deployment, &id)))
 }
 
 /// The NUL-terminated component of a key at position `at`.

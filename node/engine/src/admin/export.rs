@@ -346,7 +346,7 @@ fn read_cell(
     value: &[u8],
 ) -> Result<Option<(CellId, Cell)>, ViewError> {
     let (id, of) = CellId::at(space, key).ok_or_else(|| damaged("the key of a cell"))?;
-    if deployment.is_none_or(|deployment| deployment.generation != of) {
+    if deployment.is_none_or(|deployment| deployment.generation_of(id.name()) != of) {
         return Ok(None);
     }
     let cell = Cell::decode(value).ok_or_else(|| damaged("a cell"))?;

@@ -64,6 +64,19 @@ pub struct WholeTable {
     pub text: String,
 }
 
+/// The source text of each derived value's function, by name.
+///
+/// # Errors
+/// If the bundle does not load under these limits.
+pub fn derived_texts(
+    source: &str,
+    manifest: &Manifest,
+    limits: &Limits,
+) -> Result<Vec<(String, String)>, BundleError> {
+    let deployment = crate::Deployment::fresh(source, manifest.clone());
+    Ok(Isolate::new(deployment.into(), limits)?.texts()?.derived)
+}
+
 /// Lints a bundle.
 ///
 /// # Errors

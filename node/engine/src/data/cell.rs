@@ -29,8 +29,8 @@ pub(crate) const DERIVED_ERROR: &str = "DerivedError";
 /// Characters of a thrown message that are stored.
 const MESSAGE_CHARS: usize = 4_000;
 
-/// Identifies the set of cells that belongs to one deployment. A deployment with different code
-/// builds a new set under different keys. The first generation is 0; later ones are the revision at
+/// Identifies the set of cells that one deployment built. A deployment with different code builds a
+/// new set under different keys, except for the values that it keeps. The first generation is 0; later ones are the revision at
 /// which their deployment began.
 #[derive(
     Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -140,8 +140,7 @@ impl CellId {
             Space::Cells => {
                 let stored = Self::from_bytes(key.strip_prefix(&partition()[..])?)?;
                 let (name, generation) = Generation::split(stored.name())?;
-                let bytes = [name.as_bytes(), b"\0", stored.key()].concat();
-                Some((Self(bytes.into()), generation))
+                Some((stored.renamed(name), generation))
             }
             Space::Data => {
                 let at = key.windows(2).rposition(|pair| pair == CELL_TAIL)?;
@@ -156,6 +155,27 @@ impl CellId {
             }
             _ => None,
         }
+    }
+
+    /// This cell of generation `of`, as the reader records of generation `shared` name it.
+    pub fn as_reader(&self, of: Generation, shared: Generation) -> Self {
+        match of == shared {
+            true => self.clone(),
+            false => self.renamed(&of.named(self.name())),
+        }
+    }
+
+    /// The inverse of [`Self::as_reader`].
+    pub fn of_reader(self, shared: Generation) -> Option<(Self, Generation)> {
+        if !self.name().contains('.') {
+            return Some((self, shared));
+        }
+        let (name, of) = Generation::split(self.name())?;
+        Some((self.renamed(name), of))
+    }
+
+    fn renamed(&self, name: &str) -> Self {
+        Self([name.as_bytes(), b"\0", self.key()].concat().into())
     }
 
     pub fn as_bytes(&self) -> &[u8] {

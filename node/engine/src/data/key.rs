@@ -74,6 +74,8 @@ pub mod meta {
     pub const STAMP: &[u8] = b"stamp";
     /// Present once the group has reached its initial size: one byte.
     pub const FORMED: &[u8] = b"formed";
+    /// Present in a group whose members use the dense format unless configured otherwise: one byte.
+    pub const DENSE: &[u8] = b"dense";
     /// JSON of `flower_api::report::StoredOwner`.
     pub const OWNER: &[u8] = b"owner";
     /// JSON of the active deployment: hash, revision, managed by.

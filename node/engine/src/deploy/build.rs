@@ -1,7 +1,7 @@
 //! The stored state of a backfill: its progress and remaining steps. It is a replicated record, so
 //! it survives leader changes.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use flower_api::{
@@ -116,6 +116,9 @@ pub struct Build {
     pub stage: Option<StageState>,
     /// The generation of the new cells.
     pub(crate) generation: Generation,
+    /// The derived values whose cells both deployments share.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) kept: BTreeSet<String>,
     /// The new indexes. Concurrent mutations maintain them too.
     pub(crate) indexes: Vec<NewIndex>,
     /// The schemas that existing and concurrently written rows must match.
@@ -150,6 +153,7 @@ impl Build {
             total: 0,
             stage: None,
             generation: deployment.generation,
+            kept: BTreeSet::new(),
             indexes: Vec::new(),
             fitting: Vec::new(),
             steps: VecDeque::new(),

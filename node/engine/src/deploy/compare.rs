@@ -2,10 +2,13 @@
 //! decides whether a deployment is allowed.
 
 use flower_api::access::Allow;
-use flower_api::manifest::{Derived, FieldType, Function, Manifest, Materialize};
+use flower_api::manifest::{FieldType, Function, Manifest, Materialize};
 use serde::Serialize;
 
-use super::diff::{Change, declaration, diff, input_type, widens};
+use super::{
+    diff::{Change, declaration, diff, input_type, widens},
+    kept::{Inputs, recomputed},
+};
 use crate::data::jobs::{is_hidden, label};
 
 /// The consequence of a difference.
@@ -33,6 +36,11 @@ pub struct Difference {
 
 /// The differences between the active bundle and a different, new one.
 pub fn compare(before: &Manifest, after: &Manifest) -> Vec<Difference> {
+    compare_with(before, after, &Inputs::new())
+}
+
+/// Like [`compare`], given what the active bundle's versioned values have read.
+pub fn compare_with(before: &Manifest, after: &Manifest, inputs: &Inputs) -> Vec<Difference> {
     let mut out: Vec<Difference> = diff(before, after)
         .into_iter()
         .filter_map(of_data)
@@ -52,7 +60,7 @@ pub fn compare(before: &Manifest, after: &Manifest) -> Vec<Difference> {
             );
         }
     }
-    derived(before, after, &mut out);
+    derived(before, after, inputs, &mut out);
     for what in super::jobs::changes(before, after) {
         push(&mut out, Impact::Safe, what);
     }
@@ -60,13 +68,22 @@ pub fn compare(before: &Manifest, after: &Manifest) -> Vec<Difference> {
     out
 }
 
-/// Any change to a bundle recomputes its derived values.
-fn derived(before: &Manifest, after: &Manifest, out: &mut Vec<Difference>) {
-    let kept = |derived: &Derived| derived.materialize != Materialize::Demand;
+fn derived(before: &Manifest, after: &Manifest, inputs: &Inputs, out: &mut Vec<Difference>) {
+    let recomputed = recomputed(before, after, inputs);
     for (name, declared) in &after.derived {
+        let Some(why) = recomputed.get(name) else {
+            push(
+                out,
+                Impact::Safe,
+                format!("derived value {name} keeps its cells"),
+            );
+            continue;
+        };
         let what = declaration(name, before.derived.get(name), declared);
-        let what = what.unwrap_or_else(|| format!("derived value {name} will be recomputed"));
-        let impact = match kept(declared) {
+        let what =
+            what.unwrap_or_else(|| format!("derived value {name} will be recomputed: {why}"));
+        let is_read = inputs.values().any(|inputs| inputs.contains(name));
+        let impact = match is_read || declared.materialize != Materialize::Demand {
             true => Impact::NeedsBuild,
             false => Impact::Safe,
         };
@@ -241,6 +258,11 @@ mod tests {
         assert_eq!(got[0].0, Impact::LosesData, "the worst comes first");
         let before = manifest(BEFORE);
         assert_eq!(compare(&before, &before), []);
+    }
+
+    #[test]
+    fn derived_values_need_a_backfill() {
+        let before = manifest(BEFORE);
         let values = manifest(&format!(
             "{BEFORE}
             derived('d', {{ s: t.text() }}, t.int(), () => 1, {{ materialize: 'always' }});"
@@ -251,7 +273,10 @@ mod tests {
         };
         let built = |what: &str| [(Impact::NeedsBuild, what.to_owned())];
         assert_eq!(effect(&before), built("adds derived value d"));
-        assert_eq!(effect(&values), built("derived value d will be recomputed"));
+        assert_eq!(
+            effect(&values),
+            built("derived value d will be recomputed: it has no version")
+        );
         let keyed = |ty: &str| {
             manifest(&format!(
                 "{BEFORE}

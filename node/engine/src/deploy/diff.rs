@@ -200,7 +200,13 @@ pub(super) fn declaration(name: &str, old: Option<&Derived>, new: &Derived) -> O
     let Some(old) = old else {
         return Some(format!("adds derived value {name}"));
     };
-    if old == new {
+    let version = new.version.clone();
+    if *new
+        == (Derived {
+            version,
+            ..old.clone()
+        })
+    {
         return None;
     }
     let mut what = format!("changes the declaration of derived value {name}");

@@ -2,7 +2,7 @@
 //! batch activates the bundle. The caller evaluates derived values, so this module runs no
 //! JavaScript.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use flower_api::{
     Revision,
@@ -14,10 +14,11 @@ use super::{
     Deployment,
     build::{self, Build, FailedBuild, NewIndex, Step},
     fill::{FillError, Filler},
-    plan, record as stored, walk,
+    kept, plan, record as stored, walk,
 };
 use crate::{
     data::{
+        cell::Generation,
         key::{Space, meta},
         view::{Overlay, Patch, PatchBuilder, View},
     },
@@ -124,15 +125,25 @@ pub fn page(
         build.logging = true;
         let made = Arc::new(patch.clone().seal());
         let over: Arc<dyn View> = Arc::new(Overlay::new(view.clone(), vec![made]));
+        let pair = (&*running, &*deployment);
+        if let Some(fewer) = still_kept(&*over, &build, pair)? {
+            return restart(&**view, patch, build, pair, fewer, revision).map(Some);
+        }
         let task = PageTask {
             build: build.clone(),
             deployment: deployment.clone(),
             running: running.clone(),
-            view: over,
+            view: over.clone(),
             rows,
         };
         match evaluate(task) {
             Ok((more, after, all)) => {
+                if !build.kept.is_empty() {
+                    let evaluated = Overlay::new(over, vec![Arc::new(more.clone().seal())]);
+                    if let Some(fewer) = still_kept(&evaluated, &build, pair)? {
+                        return restart(&**view, patch, build, pair, fewer, revision).map(Some);
+                    }
+                }
                 patch.add(more);
                 (build, followed) = (after, all);
             }
@@ -158,6 +169,56 @@ pub fn page(
         }));
     }
     finish(&**view, patch, build, &running, &deployment, revision).map(Some)
+}
+
+/// The values that can still be kept, if they are fewer than planned. A mutation or a batch may
+/// have made a kept value read a changing input for the first time.
+fn still_kept(
+    view: &dyn View,
+    build: &Build,
+    (running, next): (&Deployment, &Deployment),
+) -> Result<Option<BTreeSet<String>>, ViewError> {
+    if build.kept.is_empty() {
+        return Ok(None);
+    }
+    let mut allowed = next.manifest.clone();
+    for (name, value) in &mut allowed.derived {
+        value.version.take_if(|_| !build.kept.contains(name));
+    }
+    let kept = kept::kept(view, running, &allowed)?;
+    Ok((kept != build.kept).then_some(kept))
+}
+
+/// Starts to build the derived values again, in a new generation and with fewer of them kept.
+fn restart(
+    view: &dyn View,
+    mut patch: PatchBuilder,
+    mut build: Build,
+    (running, next): (&Deployment, &Deployment),
+    kept: BTreeSet<String>,
+    revision: Revision,
+) -> Result<Page, PageError> {
+    let mut names = next.index_names.clone();
+    kept::inherit(&mut names, running, &kept);
+    build.steps = plan::value_steps(&running.manifest, &next.manifest, &kept).into();
+    (build.generation, build.kept, build.after) = (Generation(revision.0), kept, None);
+    build.stage = build.stage.map(|_| StageState::Backfilling);
+    build.total = build.done;
+    for step in &build.steps {
+        if let Step::Each { table } = step {
+            build.total += walk::rows_of(view, table)?;
+        }
+    }
+    let (source, manifest) = (&next.source, &next.manifest);
+    let bundle = stored::encode_bundle(next.revision, source, manifest, &names, build.generation);
+    patch.put(Space::Deploy, next.hash.clone().into_bytes(), bundle);
+    patch.put(Space::Meta, meta::BUILD, build.encode());
+    patch.put(Space::Meta, meta::SWEEP, &b""[..]);
+    Ok(Page {
+        patch: patch.seal(),
+        build,
+        end: PageEnd::Going,
+    })
 }
 
 /// Whether the backfill has no derived values to compute.
@@ -187,7 +248,13 @@ fn finish(
         }
     }
     patch.delete(Space::Meta, meta::BUILD);
-    plan::replace(view, &mut patch, Some(running), &build.hash, &next.manifest)?;
+    plan::replace(
+        view,
+        &mut patch,
+        Some(running),
+        &build.hash,
+        (&next.manifest, &build.kept),
+    )?;
     let (hash, by) = (build.hash.clone(), build.managed_by.clone());
     plan::activate(&mut patch, hash, revision, by);
     Ok(Page {

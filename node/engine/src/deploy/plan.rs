@@ -8,7 +8,7 @@ use std::{
 
 use flower_api::{
     Revision,
-    manifest::{FieldType, Manifest, Materialize},
+    manifest::{Derived, FieldType, Manifest, Materialize},
     staging::StageState,
 };
 
@@ -16,13 +16,13 @@ use super::{
     DeployError, Deployment, PlannedDeployment,
     build::{self, Build, Fitting, NewIndex, Step},
     diff::{Change, defaults_of, diff, stored_type},
-    history,
+    history, kept,
     record::{self as stored, Active},
     walk,
 };
 use crate::{
     data::{
-        cell::Generation,
+        cell::{Generation, target},
         jobs::{is_hidden, label},
         key::{Space, meta},
         view::{PatchBuilder, View},
@@ -96,7 +96,13 @@ pub(super) fn plan(
     let bundle = stored::encode_bundle(revision, source, manifest, names, planner.generation);
     patch.put(Space::Deploy, hash.clone().into_bytes(), bundle);
     if immediate {
-        replace(view, &mut patch, before.as_deref(), &hash, manifest)?;
+        replace(
+            view,
+            &mut patch,
+            before.as_deref(),
+            &hash,
+            (manifest, &planner.kept),
+        )?;
         activate(&mut patch, hash.clone(), revision, managed_by);
         return Ok(done(patch, hash, planner.changes, true));
     }
@@ -145,17 +151,68 @@ pub(super) fn replace(
     patch: &mut PatchBuilder,
     before: Option<&Deployment>,
     hash: &str,
-    after: &Manifest,
+    (after, kept): (&Manifest, &BTreeSet<String>),
 ) -> Result<(), ViewError> {
     let Some(before) = before else { return Ok(()) };
     super::jobs::retire(patch, &before.manifest, after);
     if before.hash != hash {
         history::retire(view, patch, &before.hash, hash)?;
     }
-    if !before.manifest.derived.is_empty() {
-        patch.put(Space::Meta, meta::SWEEP, &b""[..]);
+    for (name, value) in before
+        .manifest
+        .derived
+        .iter()
+        .filter(|(name, _)| !kept.contains(*name))
+    {
+        if kept.is_empty() || value.home().is_some() && may_be_stored(view, before, name, value)? {
+            patch.put(Space::Meta, meta::SWEEP, &b""[..]);
+        }
     }
     Ok(())
+}
+
+/// Whether a derived value has roots or readers, without a scan of the rows.
+fn may_be_stored(
+    view: &dyn View,
+    deployment: &Deployment,
+    name: &str,
+    value: &Derived,
+) -> Result<bool, ViewError> {
+    let prefix = target::readers_of(deployment.reader_generation(), &target::cells(name));
+    let readers = walk::stretch(view, Space::Readers, &prefix, &[], (1, 1), &|_| true)?;
+    Ok(value.materialize != Materialize::Demand || !readers.found.is_empty())
+}
+
+/// The scans that build the derived values of `after`, other than the kept ones.
+pub(super) fn value_steps(
+    before: &Manifest,
+    after: &Manifest,
+    kept: &BTreeSet<String>,
+) -> Vec<Step> {
+    let (mut each, mut always) = (Vec::new(), Vec::new());
+    for (name, value) in after
+        .derived
+        .iter()
+        .filter(|(name, _)| !kept.contains(*name))
+    {
+        let old = before.derived.get(name).map(|old| &old.materialize);
+        match (&value.materialize, old) {
+            // Include empty tables, which may get rows while others are backfilled.
+            (Materialize::Each(table), _) => {
+                let step = Step::Each {
+                    table: table.clone(),
+                };
+                if !each.contains(&step) {
+                    each.push(step);
+                }
+            }
+            (Materialize::Always, Some(Materialize::Always)) => {
+                always.push(Step::Always { name: name.clone() });
+            }
+            _ => {}
+        }
+    }
+    [each, always].concat()
 }
 
 /// Cancels a backfill and leaves its output to the sweep. Its bundle is deleted, unless it is the
@@ -182,6 +239,8 @@ struct Planner<'a> {
     /// Stored names of the indexes of the new deployment.
     names: BTreeMap<String, String>,
     generation: Generation,
+    /// The derived values that keep their cells.
+    kept: BTreeSet<String>,
     changes: Vec<String>,
     refused: Vec<String>,
     indexes: Vec<NewIndex>,
@@ -218,6 +277,7 @@ impl<'a> Planner<'a> {
             revision,
             names,
             generation,
+            kept: BTreeSet::new(),
             changes: Vec::new(),
             refused: Vec::new(),
             indexes: Vec::new(),
@@ -237,6 +297,12 @@ impl<'a> Planner<'a> {
         }
         for change in differences {
             self.weigh(change)?;
+        }
+        if let Some(before) = &self.before {
+            self.kept = kept::kept(self.view, before, &self.manifest)?;
+            kept::inherit(&mut self.names, before, &self.kept);
+            let keeps = |name| format!("keeps the cells of derived value {name}");
+            self.changes.extend(self.kept.iter().map(keeps));
         }
         self.validate_first_rows()?;
         if self.refused.is_empty() {
@@ -385,27 +451,15 @@ impl<'a> Planner<'a> {
                 steps.push(Step::Indexes { table });
             }
         }
-        let mut each: Vec<String> = Vec::new();
-        let derived = self.manifest.derived.clone();
-        for declared in derived.values() {
-            if let Materialize::Each(table) = &declared.materialize
-                && !each.contains(table)
-            {
-                needed |= self.rows_of(table)? > 0;
-                each.push(table.clone());
-            }
-        }
-        // Include empty tables, which may get rows while others are backfilled.
-        steps.extend(each.into_iter().map(|table| Step::Each { table }));
         let Some(before) = self.before.clone() else {
             return Ok(Vec::new());
         };
-        for (name, declared) in &derived {
-            let always = |d: &flower_api::manifest::Derived| d.materialize == Materialize::Always;
-            if always(declared) && before.manifest.derived.get(name).is_some_and(always) {
-                needed |= walk::has_cells(self.view, &before, name)?;
-                steps.push(Step::Always { name: name.clone() });
-            }
+        for step in value_steps(&before.manifest, &self.manifest, &self.kept) {
+            needed |= match &step {
+                Step::Indexes { table } | Step::Each { table } => self.rows_of(table)? > 0,
+                Step::Always { name } => walk::has_cells(self.view, &before, name)?,
+            };
+            steps.push(step);
         }
         Ok(if needed { steps } else { Vec::new() })
     }
@@ -435,6 +489,7 @@ impl<'a> Planner<'a> {
             total,
             stage,
             generation: self.generation,
+            kept: self.kept,
             indexes: self.indexes,
             fitting: self.fitting,
             steps: steps.into(),

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, ops::Bound, sync::Arc};
 
-use super::{Deployment, build, record as stored, walk};
+use super::{Deployment, build, record as stored, unlink, walk};
 use crate::{
     data::{
         cell::{CellId, Generation},
@@ -37,8 +37,8 @@ impl Used {
             values: BTreeSet::new(),
         };
         for deployment in deployments {
-            let of = deployment.generation;
-            used.generations.insert(of);
+            used.generations
+                .extend([deployment.generation, deployment.reader_generation()]);
             for (table, declared) in &deployment.manifest.tables {
                 for index in declared.indexes.keys() {
                     let stored = deployment.stored_index(table, index);
@@ -47,6 +47,7 @@ impl Used {
                 }
             }
             for (name, derived) in &deployment.manifest.derived {
+                let of = deployment.generation_of(name);
                 if let Some(index) = &derived.index {
                     let stored = record::index_prefix(name, &of.named(index));
                     used.indexes.insert(stored);
@@ -194,5 +195,8 @@ pub(super) fn sweep(view: &dyn View, most: usize) -> Result<Option<Patch>, ViewE
         by_prefix(view, space, &used, &mut patch, most)?;
     }
     beside_rows(view, &used, &mut patch, most)?;
+    if let Some(active) = deployments.first().filter(|active| active.has_versions()) {
+        unlink::complete(view, active, &mut patch)?;
+    }
     Ok((!patch.is_empty()).then(|| patch.seal()))
 }

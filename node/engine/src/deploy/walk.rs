@@ -104,7 +104,7 @@ pub(crate) fn cells(
     after: &[u8],
     most: usize,
 ) -> Result<(Space, Stretch), ViewError> {
-    let of = deployment.generation;
+    let of = deployment.generation_of(name);
     let home = deployment.manifest.derived.get(name).and_then(|d| d.home());
     let most = (most, AT_ONCE);
     let Some(table) = home else {

@@ -16,7 +16,7 @@ use crate::{
     },
     deploy::Deployment,
     error::ViewError,
-    txn::derived::values,
+    txn::derived::{suspended_cell, values},
 };
 
 /// Returns one line per violated invariant of the deployment's cells:
@@ -59,6 +59,10 @@ struct Checker<'a> {
     deployment: &'a Deployment,
     cells: BTreeMap<CellId, Cell>,
     readers: BTreeSet<Bytes>,
+    /// The reader records that cells of other deployments may have.
+    foreign: BTreeSet<Vec<u8>>,
+    /// Cells that a backfill has stored ahead of their readers.
+    suspended: BTreeSet<CellId>,
     /// The entries of value indexes.
     entries: BTreeSet<Bytes>,
     rows: BTreeSet<Bytes>,
@@ -87,6 +91,8 @@ impl<'a> Checker<'a> {
             deployment,
             cells: BTreeMap::new(),
             readers: BTreeSet::new(),
+            foreign: BTreeSet::new(),
+            suspended: BTreeSet::new(),
             entries: BTreeSet::new(),
             rows: BTreeSet::new(),
             wrong: Vec::new(),
@@ -101,14 +107,19 @@ impl<'a> Checker<'a> {
             }
         }
         let keys = all(view, Space::Readers)?.into_iter();
-        let prefix = deployment.generation.readers();
-        let own = |key: &Bytes| {
-            key.starts_with(&prefix) && Generation::of_reader(key) == Some(deployment.generation)
-        };
-        checker.readers = keys.map(|(key, _)| key).filter(own).collect();
+        let shared = deployment.reader_generation();
+        let (prefix, inputs) = (shared.readers(), deployment.input_records());
+        for (key, _) in keys {
+            checker.suspended.extend(suspended_cell(&key));
+            let is_reader = key.starts_with(&prefix) && !key.starts_with(&inputs);
+            if is_reader && Generation::of_reader(&key) == Some(shared) {
+                checker.readers.insert(key);
+            }
+        }
         for (name, derived) in &deployment.manifest.derived {
             if let Some(index) = &derived.index {
-                let prefix = record::index_prefix(name, &deployment.generation.named(index));
+                let prefix =
+                    record::index_prefix(name, &deployment.generation_of(name).named(index));
                 let found = all(view, Space::Index)?.into_iter().map(|(key, _)| key);
                 let found = found.filter(|key| key.starts_with(&prefix));
                 checker.entries.extend(found);
@@ -125,7 +136,14 @@ impl<'a> Checker<'a> {
             ));
             return;
         };
-        if generation != self.deployment.generation {
+        if generation != self.deployment.generation_of(id.name()) {
+            let shared = self.deployment.reader_generation();
+            let reader = id.as_reader(generation, shared);
+            let cell = Cell::decode(value).filter(|_| generation >= shared);
+            for dep in cell.into_iter().flat_map(|cell| cell.deps) {
+                self.foreign
+                    .extend(target::reader_keys(shared, &dep, &reader));
+            }
             return;
         }
         let Some(declared) = self.deployment.manifest.derived.get(id.name()) else {
@@ -172,7 +190,11 @@ impl<'a> Checker<'a> {
                 key.escape_ascii()
             ));
         }
-        for key in self.readers.difference(&expected) {
+        for key in self
+            .readers
+            .difference(&expected)
+            .filter(|key| !self.foreign.contains(&key[..]))
+        {
             wrong.push(format!(
                 "the reader record {} is orphaned",
                 key.escape_ascii()
@@ -190,7 +212,10 @@ impl<'a> Checker<'a> {
 
     /// The expected reader records of a dependency, or its legacy record if that exists.
     fn expected(&self, dep: &[u8], id: &CellId) -> Vec<Bytes> {
-        let of = self.deployment.generation;
+        let (of, id) = (
+            self.deployment.reader_generation(),
+            &self.deployment.as_reader(id),
+        );
         let old = target::old_key(of, dep, id).map(Bytes::from);
         match old.filter(|key| self.readers.contains(key)) {
             Some(old) => vec![old],
@@ -204,9 +229,14 @@ impl<'a> Checker<'a> {
     fn entry(&self, id: &CellId, cell: &Cell) -> Option<Bytes> {
         let declared = self.deployment.manifest.derived.get(id.name())?;
         let index = declared.index.as_ref().filter(|_| !cell.outcome.failed)?;
-        values::entry_key(self.deployment.generation, id, index, &cell.outcome)
-            .ok()
-            .map(Bytes::from)
+        values::entry_key(
+            self.deployment.generation_of(id.name()),
+            id,
+            index,
+            &cell.outcome,
+        )
+        .ok()
+        .map(Bytes::from)
     }
 
     fn roots(&self, wrong: &mut Vec<String>) {
@@ -214,17 +244,17 @@ impl<'a> Checker<'a> {
             let Some(declared) = self.deployment.manifest.derived.get(id.name()) else {
                 continue;
             };
-            let prefix = target::readers_of(self.deployment.generation, &target::cell(id));
+            let prefix = target::readers_of(self.deployment.reader_generation(), &target::cell(id));
             let read = self.readers.range(Bytes::from(prefix.clone())..).next();
             let read = read.is_some_and(|key| key.starts_with(&prefix));
-            if !cell.root && !read {
+            if !cell.root && !read && !self.suspended.contains(id) {
                 wrong.push(format!("{id:?} has no root and no reader"));
             }
             let should = match &declared.materialize {
                 Materialize::Demand => Some(false),
                 Materialize::Always => None,
                 Materialize::Each(_) => {
-                    let (_, key) = id.location(declared, self.deployment.generation);
+                    let (_, key) = id.location(declared, self.deployment.generation_of(id.name()));
                     let row = key.windows(2).rposition(|pair| pair == b"\0c");
                     let row = row.map(|at| [&key[..at], ROW_TAIL].concat());
                     Some(row.is_some_and(|row| self.rows.contains(&row[..])))

@@ -2,6 +2,7 @@
 //! as its effects. These are pure functions of a [`View`] and the time; the sequencer decides when
 //! mutations run.
 
+mod early;
 pub(crate) mod shards;
 
 use std::{fmt, ops::Bound, str::FromStr};
@@ -24,6 +25,8 @@ use crate::{
     },
     error::ViewError,
 };
+
+pub use early::judge_retention;
 
 /// Format of receipts on disk; the byte after the revision.
 const FORMAT: u8 = 1;
@@ -361,7 +364,9 @@ pub fn judge(
     let expired = time < now_ms.saturating_sub(retention_ms)
         || trimmed.is_some_and(|watermark| time <= watermark);
     Ok(if expired {
-        Judged::Refuse(Box::new(key_expired(key, now_ms, retention_ms)))
+        let period = format!("the receipt retention period ({} s)", retention_ms / 1_000);
+        let problem = key_expired(key, now_ms, &period);
+        Judged::Refuse(Box::new(problem.setting("FLOWER_RECEIPT_RETENTION_MS")))
     } else {
         Judged::New
     })
@@ -380,23 +385,22 @@ pub fn key_reused(key: &IdempotencyKey, mutation: &str) -> Problem {
     )
 }
 
-fn key_expired(key: &IdempotencyKey, now_ms: u64, retention_ms: u64) -> Problem {
+fn key_expired(key: &IdempotencyKey, now_ms: u64, period: &str) -> Problem {
     let mut problem = Problem::new(
         410,
         code::KEY_EXPIRED,
         "Key expired",
         format!(
-            "key '{key}' is older than the receipt retention period ({} s), or the client's \
+            "key '{key}' is older than {period}, or the client's \
              clock is behind the server's; either may be wrong. The call was not run, but an \
-             earlier attempt may have been; check the data, then call with a new key",
-            retention_ms / 1_000
+             earlier attempt may have been; check the data, then call with a new key"
         ),
     );
     // The outcome is unknown, but a retry is useless: this key is rejected permanently.
     problem.outcome = Outcome::Unknown;
     // Lets a client that just generated the key see how far its clock is behind.
     problem.data = Some(json!({ "nowMs": now_ms }));
-    problem.setting("FLOWER_RECEIPT_RETENTION_MS")
+    problem
 }
 
 /// The latest key time whose receipt may have been trimmed.
@@ -427,7 +431,22 @@ pub struct Trim {
 /// # Errors
 /// When the state cannot be read.
 pub fn trim(view: &dyn View, cutoff_ms: u64, limit: usize) -> Result<Trim, ViewError> {
-    let mut out = Trim::default();
+    trim_within(view, cutoff_ms, limit, 0)
+}
+
+/// Like [`trim`]. Receipts that were kept for less than `retention_ms` advance only the watermark
+/// of their own mutation.
+///
+/// # Errors
+/// When the state cannot be read.
+pub fn trim_within(
+    view: &dyn View,
+    cutoff_ms: u64,
+    limit: usize,
+    retention_ms: u64,
+) -> Result<Trim, ViewError> {
+    let (mut out, mut early) = (Trim::default(), Vec::new());
+    let allows_early = early::is_enabled(view)?;
     let mut watermark = trimmed_ms(view)?;
     let mut damaged = false;
     view.scan(
@@ -452,14 +471,19 @@ pub fn trim(view: &dyn View, cutoff_ms: u64, limit: usize) -> Result<Trim, ViewE
             out.patch
                 .delete(Space::ReceiptsByAge, Bytes::copy_from_slice(key));
             out.trimmed += 1;
-            watermark = watermark.max(Some(u64::from_be_bytes(*floor)));
+            let floor = u64::from_be_bytes(*floor);
+            match allows_early && until.saturating_sub(floor) < retention_ms {
+                true => early.push((Bytes::copy_from_slice(record_key), floor)),
+                false => watermark = watermark.max(Some(floor)),
+            }
             true
         },
     )?;
     if damaged {
         return Err(ViewError("the receipt expiry index is corrupt".into()));
     }
-    if let (true, Some(watermark)) = (out.trimmed > 0, watermark) {
+    early::advance(view, &early, retention_ms, &mut out.patch)?;
+    if let (true, Some(watermark)) = (out.trimmed > early.len() as u64, watermark) {
         out.patch
             .put(Space::Meta, meta::TRIMMED, watermark.to_be_bytes().to_vec());
     }

@@ -1,7 +1,10 @@
 //! Random applications: tables, and derived values that read rows, buckets, windows and each other.
 //! They are kept as definitions, so that a failing one can be shrunk, and rendered as a bundle.
 
-use std::fmt::Write;
+use std::{
+    fmt::Write,
+    hash::{DefaultHasher, Hash, Hasher},
+};
 
 use super::{body, rng::Rng};
 
@@ -58,6 +61,8 @@ pub struct Derived {
     pub kept: Kept,
     pub indexed: bool,
     pub rejects: bool,
+    /// Whether it has a version, which is then a hash of its function.
+    pub versioned: bool,
     /// Statements that change `acc`.
     pub body: Vec<String>,
 }
@@ -134,6 +139,7 @@ fn random_derived(rng: &mut Rng, tables: usize) -> Derived {
         kept,
         indexed: kept != Kept::Demand && answer != ResultType::Json && rng.chance(50),
         rejects: rng.chance(8),
+        versioned: false,
         body: Vec::new(),
     }
 }
@@ -146,6 +152,7 @@ fn counted(at: usize) -> [Derived; 2] {
         kept,
         indexed: false,
         rejects: false,
+        versioned: false,
         body: vec![statement],
     };
     [
@@ -238,6 +245,28 @@ impl App {
         app
     }
 
+    /// Generates a new version in which few derived values change, and gives versions to both.
+    pub fn slightly_changed(&mut self, rng: &mut Rng) -> Self {
+        let mut next = self.clone();
+        if rng.chance(50) {
+            next.derived.push(random_derived(rng, next.tables.len()));
+        }
+        for at in 0..next.derived.len() {
+            if next.derived[at].body.is_empty() || rng.chance(20) {
+                next.derived[at].body = body::random(rng, &next, at, false);
+            }
+        }
+        let texts = [self.definitions(), next.definitions()].concat();
+        for (at, derived) in self.derived.iter_mut().enumerate() {
+            // During a backfill, a shared index also lists the cells that only the new code reads.
+            let is_read =
+                texts.contains(&format!("(D.d{at},")) || texts.contains(&format!("db.d{at}."));
+            derived.versioned = !(derived.indexed && is_read) && rng.chance(90);
+            next.derived[at].versioned = derived.versioned;
+        }
+        next
+    }
+
     /// The bundle's source.
     pub fn text(&self) -> String {
         let named = self.tables.iter().enumerate();
@@ -319,6 +348,11 @@ impl Derived {
         }
         if self.rejects {
             options.push("onError: \"reject\"".into());
+        }
+        if self.versioned {
+            let mut hash = DefaultHasher::new();
+            self.body.hash(&mut hash);
+            options.push(format!("version: \"{}\"", hash.finish()));
         }
         let (fields, options) = (self.key.fields(), options.join(", "));
         let _ = writeln!(

@@ -33,6 +33,9 @@ pub struct Tally {
     pub roots: u64,
     /// Deployments that changed the key type of a derived value.
     pub keys: u64,
+    /// Backfills that kept some derived values, and those that had to keep fewer than planned.
+    pub kept: u64,
+    pub restarted: u64,
 }
 
 impl AddAssign for Tally {
@@ -42,6 +45,8 @@ impl AddAssign for Tally {
         self.indexes += more.indexes;
         self.roots += more.roots;
         self.keys += more.keys;
+        self.kept += more.kept;
+        self.restarted += more.restarted;
     }
 }
 
@@ -99,11 +104,14 @@ fn roots(dump: &Value, app: &App, next: &App) -> Vec<Value> {
     carried.cloned().collect()
 }
 
-/// Runs the case for a seed.
-pub fn play(seed: u64) -> Result<Tally, String> {
+/// Runs the case for a seed. If it is `versioned`, the deployment keeps some derived values.
+pub fn play(seed: u64, versioned: bool) -> Result<Tally, String> {
     let mut rng = Rng::new(seed);
-    let app = App::random(&mut rng);
-    let next = app.changed(&mut rng);
+    let mut app = App::random(&mut rng);
+    let next = match versioned {
+        true => app.slightly_changed(&mut rng),
+        false => app.changed(&mut rng),
+    };
     let before = Reference::new(&app.text());
     let mut world = World::deployed(&app.text(), 1)?;
     for step in &calls(&mut rng, &app, CALLS[0], 0) {
@@ -112,17 +120,14 @@ pub fn play(seed: u64) -> Result<Tally, String> {
         }
     }
     let mut tally = Tally::default();
-    tally.indexes += u64::from(
-        app.tables
-            .iter()
-            .zip(&next.tables)
-            .any(|(a, b)| a.indexes != b.indexes),
-    );
+    let mut tables = app.tables.iter().zip(&next.tables);
+    tally.indexes += u64::from(tables.any(|(a, b)| a.indexes != b.indexes));
     let named = app.derived.iter().zip(&next.derived);
     tally.keys += u64::from(named.into_iter().any(|(a, b)| a.key != b.key));
     let mut meanwhile = calls(&mut rng, &app, CALLS[1], CALLS[0]).into_iter();
     let mut revision = CALLS[0] * APART + 1;
     let (mut pages, mut writes) = (0, 0);
+    let begun = revision;
     if world.begin(&next.text(), revision)? {
         let end = loop {
             for step in meanwhile.by_ref().take(rng.below(3)) {
@@ -139,6 +144,8 @@ pub fn play(seed: u64) -> Result<Tally, String> {
             }
         };
         if let PageEnd::Failed(why) = end {
+            world.take_over()?;
+            same_state(&app, &before, &world).map_err(|why| format!("after the failure: {why}"))?;
             return rightly_failed(&why, &before, &app, &next)
                 .map(|()| Tally { failed: 1, ..tally });
         }
@@ -156,13 +163,11 @@ pub fn play(seed: u64) -> Result<Tally, String> {
         ));
     }
     world.take_over()?;
+    tally.kept += u64::from(pages > 1 && world.deployment.index_names.contains_key("#"));
+    tally.restarted += u64::from(world.deployment.generation.0 > begun);
     let built = |why: String| format!("after {pages} pages: {why}");
     same_state(&next, &after, &world).map_err(built)?;
-    // An uninterrupted backfill gives the same state.
-    if world.begin(&format!("{}\n// again", next.text()), revision + 1)? {
-        while world.page(1_000, revision + 2)? == PageEnd::Going {}
-    }
-    world.take_over()?;
+    rebuild(&mut world, &next, revision)?;
     same_state(&next, &after, &world).map_err(|why| format!("built at once: {why}"))?;
     for step in &calls(&mut rng, &next, CALLS[2], CALLS[0] + CALLS[1]) {
         if both(&after, &mut world, step)? {
@@ -170,6 +175,14 @@ pub fn play(seed: u64) -> Result<Tally, String> {
         }
     }
     Ok(tally)
+}
+
+/// Deploys the application again, with an uninterrupted backfill.
+fn rebuild(world: &mut World, app: &App, revision: u64) -> Result<(), String> {
+    if world.begin(&format!("{}\n// again", app.text()), revision + 1)? {
+        while world.page(1_000, revision + 2)? == PageEnd::Going {}
+    }
+    world.take_over()
 }
 
 /// Checks that a backfill failed only because the reference also rejects the rows or has an error

@@ -45,6 +45,21 @@ fn plain_reader(key: &[u8]) -> &[u8] {
     }
 }
 
+/// A reader record's key without the deployment suffix of its reader, such as `d1.25`.
+fn plain_names(key: &[u8]) -> Vec<u8> {
+    let digits = |bytes: &[u8]| bytes.iter().take_while(|b| b.is_ascii_digit()).count();
+    for at in (0..key.len()).filter(|at| key[*at] == b'd') {
+        let dot = at + 1 + digits(&key[at + 1..]);
+        if dot > at + 1 && key.get(dot) == Some(&b'.') {
+            let end = dot + 1 + digits(&key[dot + 1..]);
+            if end > dot + 1 && key.get(end) == Some(&0) {
+                return [&key[..dot], &key[end..]].concat();
+            }
+        }
+    }
+    key.to_vec()
+}
+
 /// Unescapes a terminated byte string, and returns it with the remaining bytes.
 fn unescaped(mut bytes: &[u8]) -> (Vec<u8>, &[u8]) {
     let mut out = Vec::new();
@@ -264,8 +279,10 @@ pub fn dump(app: &App, view: &MemoryView, deployed: bool) -> (Value, Vec<String>
             }
             Space::Index => found.entry(app, key),
             Space::Readers => {
-                let key = plain_reader(in_partition(key));
+                let key = &plain_names(plain_reader(in_partition(key)));
                 match spanning(key) {
+                    // The inputs of a versioned value.
+                    _ if key.starts_with(b"e") => false,
                     Some((Some(side), reader)) => found.halves[side].insert(reader),
                     Some((None, reader)) => found.readers.insert(reader),
                     None => found.readers.insert(key.to_vec()),

@@ -17,7 +17,7 @@ use super::steps::Step;
 
 /// An application loaded into the engine.
 pub struct World {
-    deployment: Arc<Deployment>,
+    pub deployment: Arc<Deployment>,
     isolate: Isolate,
     /// Number of calls after which the isolate is replaced.
     fresh_after: u32,

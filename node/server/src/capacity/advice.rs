@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use flower_api::{limits::MIB, sizing::MemoryPlan};
+use flower_api::{
+    limits::MIB,
+    sizing::{CachePolicy, MemoryPlan},
+};
 
 use super::history::Window;
 
@@ -16,13 +19,16 @@ const SHRINK_AFTER: Duration = Duration::from_secs(12 * 3_600);
 const STEP_BYTES: u64 = 64 * MIB;
 
 /// The limit that doubles caches which miss too often, or trims caches that stay mostly empty.
-pub(super) fn memory_limit(window: &Window, plan: &MemoryPlan) -> Option<u64> {
+pub(super) fn memory_limit(window: &Window, plan: &MemoryPlan, cache: CachePolicy) -> Option<u64> {
     let misses = window.change(|sample| sample.misses);
-    let lookups = window.change(|sample| sample.hits) + misses;
+    let lookups = window.change(|sample| sample.lookups);
     if lookups < MIN_LOOKUPS {
         return None;
     }
-    let caches = plan.page_cache_bytes + plan.value_cache_bytes;
+    // The caches include the part of the kernel's that exceeds the configured headroom.
+    let usable = cache.usable_bytes(plan.limit_bytes);
+    let others = plan.planned_bytes() - plan.page_cache_bytes - plan.value_cache_bytes;
+    let caches = usable.saturating_sub(others);
     let evicting = window.change(|sample| sample.evictions) > 0.0;
     let enough = (2 * window.last.cached_bytes).max(STEP_BYTES);
     let wanted = if evicting && misses / lookups > MAX_MISS_RATE {
@@ -32,14 +38,13 @@ pub(super) fn memory_limit(window: &Window, plan: &MemoryPlan) -> Option<u64> {
     } else {
         return Some(plan.limit_bytes);
     };
-    let usable = 1.0 - plan.headroom_bytes as f64 / plan.limit_bytes as f64;
-    let limit = (plan.planned_bytes() - caches + wanted) as f64 / usable;
+    let limit = (others + wanted) as f64 * plan.limit_bytes as f64 / usable as f64;
     Some((limit as u64).next_multiple_of(STEP_BYTES))
 }
 
 #[cfg(test)]
 mod tests {
-    use flower_api::sizing::{CachePolicy, Workload, split};
+    use flower_api::sizing::{Workload, split};
 
     use super::*;
     use crate::{capacity::history::Sample, env::Mono};
@@ -58,7 +63,7 @@ mod tests {
             let at = Mono(Duration::from_secs(hours * 3_600));
             let last = Sample {
                 at,
-                hits,
+                lookups: hits + misses,
                 misses,
                 evictions,
                 cached_bytes: 40 * MIB,
@@ -69,7 +74,7 @@ mod tests {
                 last,
             };
             assert_eq!(
-                memory_limit(&window, &plan).map(|bytes| bytes / MIB),
+                memory_limit(&window, &plan, CachePolicy::default()).map(|bytes| bytes / MIB),
                 expected
             );
         }

@@ -7,7 +7,7 @@ use flower_api::{capacity::Forecast, report::Disk};
 
 use super::history::Window;
 
-/// Bounds on disk bytes per stored byte. The measured ratio is too low while freed pages are
+/// Bounds on disk bytes per encoded byte. The measured ratio is too low while freed pages are
 /// reused, and too high when something else writes to the volume.
 const AMPLIFICATION: (f64, f64) = (1.0, 4.0);
 const DAY_SECONDS: f64 = 86_400.0;
@@ -21,7 +21,8 @@ pub(super) fn project(window: &Window, disk: &Disk, retention: Duration) -> Opti
     let (rows, receipts) = (stored - receipts, receipts.max(0.0));
     let measured = window.change(|sample| sample.used_bytes)
         / window.change(|sample| sample.stored_bytes).max(1.0);
-    let amplification = measured.clamp(AMPLIFICATION.0, AMPLIFICATION.1);
+    let density = window.last.encoded_bytes.max(1) as f64 / window.last.stored_bytes.max(1) as f64;
+    let amplification = measured.clamp(AMPLIFICATION.0 * density.min(1.0), AMPLIFICATION.1);
     let spare = disk.free_bytes.saturating_sub(disk.reserve_bytes) as f64 / amplification;
 
     // Each mutation takes a revision and leaves a receipt.
@@ -65,6 +66,7 @@ mod tests {
                     at: Mono(Duration::from_secs(second)),
                     used_bytes: 2 * stored_bytes,
                     stored_bytes,
+                    encoded_bytes: stored_bytes,
                     receipt_bytes: receipts * 200,
                     receipts,
                     revision: second,

@@ -10,16 +10,18 @@ const MAX_WINDOW: Duration = Duration::from_secs(24 * 3_600);
 /// Kept samples are at least this fraction of the window apart.
 const RESOLUTION: u32 = 64;
 
-/// Usage at one moment. Hits, misses and evictions are running totals.
+/// Usage at one moment. Lookups, misses and evictions are running totals.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Sample {
     pub(super) at: Mono,
     pub(super) used_bytes: u64,
     pub(super) stored_bytes: u64,
+    pub(super) encoded_bytes: u64,
     pub(super) receipt_bytes: u64,
     pub(super) receipts: u64,
     pub(super) revision: u64,
-    pub(super) hits: u64,
+    pub(super) lookups: u64,
+    /// Pages read from the disk.
     pub(super) misses: u64,
     pub(super) evictions: u64,
     pub(super) cached_bytes: u64,

@@ -3,20 +3,31 @@
 use std::time::Duration;
 
 use flower_api::{
-    limits::MIB,
+    admin,
+    limits::{KIB, MIB},
     sizing::{self, CachePolicy, MemoryPlan, Workload},
+    wire::{Problem, code},
 };
 
-use super::Monitor;
+use super::{Monitor, pressure};
 use crate::{
-    config::Config,
+    config::{Config, Given, WatchLimits},
+    env::LaneId,
     host::{
         Host,
         cgroup::{Cgroup, cpu_limit, memory_limit},
+        release_free_memory,
     },
 };
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
+/// The interval while the memory is nearly full.
+const URGENT_POLL_EVERY: Duration = Duration::from_millis(200);
+/// An announced limit that is not applied within this time lapses.
+const ANNOUNCEMENT: Duration = Duration::from_secs(360);
+/// The memory of a watch with its connection and a few queries.
+const WATCH_BYTES: u64 = 30 * KIB;
+const MAX_WATCHES: u64 = 100_000;
 /// Between full scans of the cgroup hierarchy, a poll reads only the tightest memory limit.
 const POLLS_PER_SCAN: u32 = 5;
 /// Workers are added only while all heaps fit in this fraction of the memory limit.
@@ -26,10 +37,21 @@ const HEAPS_PART: u64 = 4;
 #[derive(Debug, Clone, Copy)]
 pub struct Policy {
     profile: sizing::Profile,
-    cache: CachePolicy,
+    pub(super) cache: CachePolicy,
     load: Workload,
     auto_workers: bool,
     memory_limit_bytes: Option<u64>,
+    watches: Option<WatchPolicy>,
+}
+
+/// The bounds of a watch limit that follows the memory plan.
+#[derive(Debug, Clone, Copy)]
+struct WatchPolicy {
+    least: WatchLimits,
+    most: u64,
+    auto_opens: bool,
+    /// Whether watches are exempt from the connection limit.
+    own_connections: bool,
 }
 
 /// The response to a new memory limit.
@@ -51,7 +73,58 @@ impl Policy {
             load: config.workload(),
             auto_workers: config.auto_workers,
             memory_limit_bytes: config.memory_limit_bytes,
+            watches: None,
         }
+    }
+
+    /// Lets the watch limit follow the memory plan, unless it is set. `spare_files` is the number
+    /// of descriptors that the connection limit leaves unused.
+    #[must_use]
+    pub fn with_watches(self, config: &Config, given: &Given, spare_files: u64) -> Self {
+        let own = spare_files.min(MAX_WATCHES);
+        let own_connections = !given.has("limit-connections") && own > config.watches.watches;
+        let watches = WatchPolicy {
+            least: config.watches,
+            most: match own_connections {
+                true => own,
+                false => config.limits.connections / 2,
+            },
+            auto_opens: !given.has("limit-watch-opens"),
+            own_connections,
+        };
+        let automatic = self.profile == sizing::Profile::Standard && !given.has("limit-watches");
+        Self {
+            watches: automatic.then_some(watches),
+            ..self
+        }
+    }
+
+    pub(crate) fn exempts_watch_connections(&self) -> bool {
+        self.watches.is_some_and(|watches| watches.own_connections)
+    }
+
+    /// Watches may take the memory of the caches that can be shed, and most of the headroom.
+    pub(super) fn watch_limits(&self, plan: &MemoryPlan) -> Option<WatchLimits> {
+        let WatchPolicy {
+            least,
+            most,
+            auto_opens,
+            ..
+        } = self.watches?;
+        let taken = plan.fixed_bytes + plan.heaps_bytes + plan.log_bytes + plan.page_cache_bytes;
+        let headroom = plan.limit_bytes - self.cache.usable_bytes(plan.limit_bytes);
+        let free = (plan.limit_bytes - headroom / 4).saturating_sub(taken);
+        let watches = (free / WATCH_BYTES).min(most).max(least.watches);
+        let opens = least.opens.max(watches / 10 * u64::from(auto_opens));
+        Some(WatchLimits {
+            watches,
+            opens,
+            ..least
+        })
+    }
+
+    pub(super) fn min_limit(&self, running: &MemoryPlan) -> u64 {
+        sizing::min_limit(running, self.cache, self.load)
     }
 
     /// The workload at startup: one worker per CPU and one more, but at least the default.
@@ -88,14 +161,100 @@ impl Policy {
     }
 }
 
+impl Monitor {
+    /// Shrinks the caches for a lower limit that is about to be applied.
+    pub(crate) async fn lower_memory(&self, limit: u64) -> Result<(), Box<Problem>> {
+        let refusal = |why: String| Problem::new(409, admin::code::UNSAFE, "Resize refused", why);
+        let resizing = self.resizing.lock().await;
+        let policy = self.sizing.lock().policy;
+        let (policy, running) = (policy.zip(self.plan()))
+            .ok_or_else(|| refusal("this node does not follow a memory limit".into()))?;
+        if limit > running.limit_bytes {
+            return Ok(());
+        }
+        let Some(plan) = sizing::resplit(&running, limit, policy.cache, policy.load) else {
+            let least = policy.min_limit(&running).div_ceil(MIB);
+            let why = format!(
+                "the node needs {least} MiB until it restarts; restart it with the new limit"
+            );
+            return Err(refusal(why).into());
+        };
+        self.sizing.lock().announced = Some((limit, self.group.now() + ANNOUNCEMENT));
+        self.resize(plan).await;
+        drop(resizing);
+        let mut used = 0;
+        for _ in 0..10 {
+            used = self.meter.unreclaimable_bytes(limit).unwrap_or(0);
+            if used <= pressure::threshold(&plan) {
+                self.evict_file_cache(limit).await;
+                return Ok(());
+            }
+            self.group.env.sleep(URGENT_POLL_EVERY).await;
+            release_free_memory();
+        }
+        let why = format!("the node still uses {} MiB; retry shortly", used / MIB);
+        Err(Problem::new(503, code::NOT_READY, "Memory in use", why)
+            .retryable()
+            .into())
+    }
+
+    /// The kubelet refuses a limit below the usage, in which it counts the kernel's file cache.
+    async fn evict_file_cache(&self, limit: u64) {
+        if self.meter.usage_bytes() > Some(limit / 10 * 9) {
+            let (env, disk) = (&self.group.env, self.group.env.disk.clone());
+            let _ = env.run_on(LaneId::State, move || disk.evict_cache()).await;
+        }
+    }
+
+    /// The announced limit, until it is applied or lapses.
+    fn announced(&self, limit: u64) -> Option<u64> {
+        let announced = &mut self.sizing.lock().announced;
+        announced.take_if(|(lower, until)| limit <= *lower || self.group.now() >= *until);
+        announced.map(|(lower, _)| lower)
+    }
+
+    /// Sheds or restores the caches. Returns whether the memory is nearly full.
+    async fn relieve(&self) -> bool {
+        let _resizing = self.resizing.lock().await;
+        let measure =
+            |plan: MemoryPlan| Some((plan, self.meter.unreclaimable_bytes(plan.limit_bytes)?));
+        let Some((plan, used)) = self.plan().and_then(measure) else {
+            return false;
+        };
+        let (threshold, now) = (pressure::threshold(&plan), self.group.now());
+        let changed = self.sizing.lock().pressure.observe(used, &plan, now);
+        if changed {
+            self.resize(plan).await;
+            let (used_mib, limit_mib) = (used / MIB, plan.limit_bytes / MIB);
+            match used > threshold {
+                true => warn!(used_mib, limit_mib, "memory is short; halved the caches"),
+                false => info!(
+                    used_mib,
+                    limit_mib, "memory is available again; doubled the caches"
+                ),
+            }
+        }
+        used > threshold / 10 * 9
+    }
+}
+
 /// Keeps the caches within the memory limit. Returns when that takes a restart.
 pub(crate) async fn follow(monitor: &Monitor, host: &Host, policy: Policy) {
     let mut rejected = None;
     let mut cgroup: Option<Cgroup> = None;
+    monitor.sizing.lock().policy = Some(policy);
+    if let Some(limits) = monitor.plan().and_then(|plan| policy.watch_limits(&plan)) {
+        monitor.watches.resize(limits);
+    }
     for poll in (0..POLLS_PER_SCAN).cycle() {
-        monitor.group.env.tick(POLL_EVERY).await;
+        match monitor.relieve().await {
+            true => monitor.group.env.sleep(URGENT_POLL_EVERY).await,
+            false => monitor.group.env.tick(POLL_EVERY).await,
+        }
+        let _resizing = monitor.resizing.lock().await;
         let unchanged = |known: &Cgroup| known.current_limit_bytes(host) == known.limit_bytes();
-        if poll > 0 && cgroup.as_ref().is_none_or(unchanged) {
+        let settled = monitor.sizing.lock().announced.is_none();
+        if poll > 0 && settled && cgroup.as_ref().is_none_or(unchanged) {
             continue;
         }
         cgroup = Cgroup::find(host);
@@ -108,6 +267,10 @@ pub(crate) async fn follow(monitor: &Monitor, host: &Host, policy: Policy) {
         };
         let cpus = cpu_limit(host);
         monitor.sizing.lock().target_workers = policy.workload(limit, cpus).workers;
+        if let Some(lower) = monitor.announced(limit) {
+            monitor.evict_file_cache(lower).await;
+            continue;
+        }
         if limit == running.limit_bytes || rejected == Some(limit) {
             continue;
         }
@@ -143,6 +306,7 @@ mod tests {
             load: Workload::default(),
             auto_workers: true,
             memory_limit_bytes: None,
+            watches: None,
         }
     }
 
@@ -170,7 +334,7 @@ mod tests {
         let policy = policy();
         let running = sizing::split(1_024 * MIB, policy.cache, policy.load).unwrap();
         let resize = |mib| policy.resize(&running, mib * MIB, None);
-        for mib in [700, 2_048, 16_384] {
+        for mib in [256, 700, 2_048, 16_384] {
             let Resize::InPlace(plan) = resize(mib) else {
                 panic!("{mib} MiB needs no restart")
             };
@@ -178,7 +342,43 @@ mod tests {
             assert_eq!(plan.planned_bytes() + plan.headroom_bytes, mib * MIB);
         }
         assert_eq!(resize(1_024), Resize::InPlace(running));
-        assert_eq!(resize(320), Resize::Restart);
+        assert_eq!(resize(250), Resize::Restart);
         assert!(matches!(resize(128), Resize::TooSmall(_)));
+        let least = policy.min_limit(&running) / MIB;
+        assert!(matches!(resize(least), Resize::InPlace(_)));
+        assert_eq!(resize(least - 1), Resize::Restart);
+    }
+
+    #[test]
+    fn the_watch_limit_follows_the_memory_unless_it_is_set() {
+        for (setting, mib, files, expected) in [
+            (None, 256, 1 << 20, Some(1_747)),
+            (None, 512, 1 << 20, Some(10_048)),
+            (None, 65_536, 1 << 20, Some(100_000)),
+            (None, 512, 5_000, Some(5_000)),
+            (None, 512, 0, Some(1_024)),
+            (
+                Some(("limit-connections", "4000")),
+                512,
+                1 << 20,
+                Some(2_000),
+            ),
+            (Some(("limit-watches", "1024")), 512, 1 << 20, None),
+            (Some(("profile", "small")), 512, 1 << 20, None),
+        ] {
+            let flags = [("data", "/data"), ("listen", "127.0.0.1")]
+                .into_iter()
+                .chain(setting);
+            let given = Given::of(flags.map(|(flag, value)| (flag, value.to_owned())));
+            let config = Config::from_given(&given, "node").unwrap();
+            let policy = Policy::of(&config).with_watches(&config, &given, files);
+            let plan = sizing::split(mib * MIB, policy.cache, policy.load).unwrap();
+            let limits = policy.watch_limits(&plan);
+            assert_eq!(
+                limits.map(|limits| limits.watches),
+                expected,
+                "{setting:?} {mib}"
+            );
+        }
     }
 }

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Arc, OnceLock, atomic::AtomicU64},
+    time::Duration,
 };
 
 use bytes::Bytes;
@@ -20,12 +21,11 @@ use flower_engine::{
 use http_body_util::Full;
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
 
 use super::Result;
 use crate::{
     consensus::Consensus,
-    env::Env,
+    env::{Env, Mono},
     net::{dial::Dialer, forward::Forwarder},
     partition::read::shared::evaluation::unreadable,
     users::tokens::Tokens,
@@ -33,6 +33,9 @@ use crate::{
 
 /// Cached routes; the cache is cleared when it is full.
 const MAX_ROUTES: usize = 50_000;
+/// After a node has failed a mutation, a follower is good enough for this long, because the leader
+/// may be unreachable from here.
+const SEEK_PAUSE: Duration = Duration::from_secs(10);
 
 pub(crate) struct Groups {
     env: Env,
@@ -40,7 +43,6 @@ pub(crate) struct Groups {
     pub forwarder: Forwarder,
     /// One HTTP/1.1 connection per watch or export, so that a slow reader stalls no other.
     pub streams: Client<Dialer, Full<Bytes>>,
-    pub stream_permits: Arc<Semaphore>,
     pub tokens: OnceLock<Arc<Tokens>>,
     pub proxied: AtomicU64,
     cache: Mutex<Cache>,
@@ -56,12 +58,22 @@ struct Cache {
     foreign: bool,
     /// Whether they belong to no cluster, because this group was restored to replace a lost one.
     unowned: bool,
-    /// The position of the node to use in each group.
-    preferred: BTreeMap<GroupId, usize>,
+    /// The position of the node to use in each group, for mutations and for other requests.
+    preferred: BTreeMap<(GroupId, bool), usize>,
+    /// When a node of each group last failed a mutation.
+    failed: BTreeMap<GroupId, Mono>,
     routes: BTreeMap<Partition, GroupId>,
 }
 
 impl Cache {
+    /// Prefers the next node, unless a concurrent request already does.
+    fn pass_over(&mut self, contact: &Contact) {
+        let position = self.preferred.get_mut(&(contact.group, contact.writes));
+        if let Some(position) = position.filter(|position| **position == contact.position) {
+            *position = position.wrapping_add(1);
+        }
+    }
+
     fn is_current(&self, record: Option<&Bytes>, identified: bool) -> bool {
         self.record.as_ref() == record && self.identified == identified
     }
@@ -90,11 +102,12 @@ pub(crate) struct Contact {
     /// The size of its group.
     pub nodes: usize,
     group: GroupId,
+    writes: bool,
     position: usize,
 }
 
 impl Groups {
-    pub fn new(env: &Env, consensus: &Consensus, response_bytes: u64, streams: u64) -> Self {
+    pub fn new(env: &Env, consensus: &Consensus, response_bytes: u64) -> Self {
         let dialer = Dialer::new(env.net.clone(), env.clock.clone());
         let response_bytes = response_bytes.max(limits::RESULT_BYTES);
         Self {
@@ -104,7 +117,6 @@ impl Groups {
             streams: Client::builder(TokioExecutor::new())
                 .pool_max_idle_per_host(0)
                 .build(dialer),
-            stream_permits: Arc::new(Semaphore::new(streams as usize)),
             tokens: OnceLock::new(),
             proxied: AtomicU64::new(0),
             cache: Mutex::default(),
@@ -142,11 +154,26 @@ impl Groups {
 
     /// The node to use in `group`. Nodes start with different choices, which spreads the load.
     pub fn contact(&self, group: GroupId, addresses: &[GroupAddresses]) -> Result<Contact> {
+        self.contact_for(group, addresses, false)
+    }
+
+    /// Like [`Self::contact`]. Requests that write find their way to the group's leader.
+    pub fn contact_for(
+        &self,
+        group: GroupId,
+        addresses: &[GroupAddresses],
+        writes: bool,
+    ) -> Result<Contact> {
         let nodes = addresses
             .get(group.0 as usize)
             .map_or(&[][..], |group| &group.nodes);
         let first = self.consensus.me().member.0 as usize;
-        let position = *self.cache.lock().preferred.entry(group).or_insert(first);
+        let position = *self
+            .cache
+            .lock()
+            .preferred
+            .entry((group, writes))
+            .or_insert(first);
         let address = position
             .checked_rem(nodes.len())
             .map(|at| nodes[at].clone());
@@ -156,17 +183,29 @@ impl Groups {
             address,
             nodes: nodes.len(),
             group,
+            writes,
             position,
         })
     }
 
-    /// Moves on to the group's next node, unless a concurrent request already has.
+    /// Moves on to the group's next node after a failure.
     pub fn avoid(&self, contact: &Contact) {
         let mut cache = self.cache.lock();
-        if cache.preferred.get(&contact.group) == Some(&contact.position) {
-            cache
-                .preferred
-                .insert(contact.group, contact.position.wrapping_add(1));
+        if contact.writes {
+            cache.failed.insert(contact.group, self.env.clock.mono());
+        }
+        cache.pass_over(contact);
+    }
+
+    /// Moves on to the group's next node, because this one is a follower.
+    pub fn seek_leader(&self, contact: &Contact) {
+        let (mut cache, now) = (self.cache.lock(), self.env.clock.mono());
+        if cache
+            .failed
+            .get(&contact.group)
+            .is_none_or(|at| now - *at >= SEEK_PAUSE)
+        {
+            cache.pass_over(contact);
         }
     }
 

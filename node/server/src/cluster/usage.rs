@@ -1,26 +1,16 @@
-//! Collects the usage of a group's partitions, for the partition list and the metrics.
+//! Collects the usage of a group's partitions, for the partition list.
 
 use std::{collections::BTreeMap, time::Duration};
 
 use flower_api::partitions::Usage;
-use flower_engine::partition::{
-    Partition,
-    catalog::{List, Tenancy},
-    quota,
-};
 use futures::future::join_all;
 use serde::de::DeserializeOwned;
 
-use super::{Coordinator, Result, rpc::Request};
-use crate::{
-    metrics::{TenantSample, Tenants},
-    partition::write::route::{Origin, admin_address},
-};
+use super::{Coordinator, rpc::Request};
+use crate::partition::write::route::{Origin, admin_address};
 
 /// How long a silent member may delay the partition list.
 const MEMBER_WAIT: Duration = Duration::from_secs(1);
-/// Partitions that a scrape reads before it yields.
-const SCRAPE_PAGE: usize = 128;
 
 /// The load of each partition that has been active lately, by name.
 pub(super) type Loads = BTreeMap<String, Load>;
@@ -86,34 +76,5 @@ impl Coordinator {
             *sum = Load(sum.0 + load.0, sum.1 + load.1, sum.2 + load.2);
         }
         loads
-    }
-
-    /// This node's figures for the partitions that it serves.
-    pub(crate) async fn tenants(&self) -> Result<Tenants> {
-        let (group, meters) = (&self.group, self.group.workers.meters());
-        let (activity, mut samples) = (meters.activity(), Vec::new());
-        let mut root = self.serves(&Partition::ROOT)?.then_some(Partition::ROOT);
-        let mut next = Some(String::new());
-        while let Some(after) = next {
-            let view = group.consensus.view();
-            let page =
-                group.stored(List::Tenancies.page::<Tenancy>(&*view, &after, SCRAPE_PAGE))?;
-            next = page.last().map(|(partition, _)| partition.to_string());
-            let named = page.into_iter().filter(|(_, one)| one.state.serves());
-            for partition in root.take().into_iter().chain(named.map(|(name, _)| name)) {
-                samples.push(TenantSample {
-                    quota: group.stored(quota::of(&*view, partition.name()))?,
-                    stored_bytes: view.committed_bytes_of(&partition),
-                    activity: activity.get(partition.name()).copied().unwrap_or_default(),
-                    name: partition.into(),
-                });
-            }
-            drop(view);
-            tokio::task::yield_now().await;
-        }
-        Ok(Tenants {
-            samples,
-            refusals: meters.refusals(),
-        })
     }
 }

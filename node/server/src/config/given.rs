@@ -18,6 +18,11 @@ pub(super) enum Source {
 }
 
 impl Given {
+    /// Whether a flag or variable sets this setting.
+    pub(crate) fn has(&self, flag: &str) -> bool {
+        self.0.contains_key(flag)
+    }
+
     /// Treats `values` as flags.
     pub fn of(values: impl IntoIterator<Item = (&'static str, String)>) -> Self {
         Self::default().or(values)

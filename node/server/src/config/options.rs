@@ -1,5 +1,7 @@
 //! Settings that [`super::Config`] lacks. That type is public, so it cannot gain fields.
 
+use flower_api::capacity::StorageFormat;
+
 use super::{Given, value::Reader};
 
 /// The options of a group's write path.
@@ -29,4 +31,15 @@ impl Default for WriteOptions {
     fn default() -> Self {
         Self::of(&Given::default())
     }
+}
+
+/// The format that `FLOWER_STORAGE_FORMAT` demands, if any.
+pub fn storage_format(given: &Given) -> Option<StorageFormat> {
+    read_storage_format(&mut Reader::new(given))
+}
+
+pub(super) fn read_storage_format(read: &mut Reader<'_>) -> Option<StorageFormat> {
+    let name = read.one_of("storage-format", &["auto", "plain", "dense"]);
+    let mut formats = [StorageFormat::Plain, StorageFormat::Dense].into_iter();
+    formats.find(|format| format.name() == name)
 }

@@ -373,6 +373,13 @@ pub const SETTINGS: &[Setting] = &[
         "Run no timers or cron schedules and deliver no queue messages, as after a restore; set it on every node",
     ),
     setting(
+        "storage-format",
+        "auto|plain|dense",
+        "auto",
+        "Format of the state file, which is converted at startup if it differs; auto keeps the \
+         format of an existing group and makes a new one dense",
+    ),
+    setting(
         "error-details",
         "on|off",
         "off",
@@ -521,7 +528,8 @@ pub const SETTINGS: &[Setting] = &[
         "limit-watches",
         "NUMBER",
         "1024",
-        "Maximum open watches; further ones get status 429",
+        "Maximum open watches; further ones get status 429. If unset, the standard profile \
+         raises it with the memory limit, to over 10,000 at 512 MiB",
     ),
     setting(
         "limit-watch-queries",
@@ -539,6 +547,7 @@ pub const SETTINGS: &[Setting] = &[
         "limit-watch-opens",
         "NUMBER",
         "100",
-        "Maximum watches opened per second; further ones get status 429 with Retry-After",
+        "Maximum watches opened per second; further ones get status 429 with Retry-After. If \
+         unset, it rises to a tenth of the automatic watch limit",
     ),
 ];

@@ -178,12 +178,23 @@ async fn join(env: &Env, settings: &NodeSettings, open: OpenDir) -> Result<Stage
     if open.dir.identity().cluster.is_some() {
         open = revive::carry_out(env, &*settings.consensus.secrets, open).await?;
     }
-    if open.dir.compaction().pending {
+    if open.is_compaction_due() {
+        let converting = open.needs_conversion();
+        info!(converting, "rewriting the state file");
         let now_ms = env.clock.wall_ms();
         let compact = move || open.compact_if_pending(now_ms).map(|()| open);
         let done = env.run_on(LaneId::State, compact).await;
         let done = done.map_err(|gone| Fatal::new(gone.to_string()))?;
         open = done.map_err(|error| Fatal::new(error.to_string()))?;
+    }
+    if open.needs_conversion() {
+        let last = open.dir.compaction().last.and_then(|last| last.error);
+        let why = last.unwrap_or_else(|| "the volume has no room for a second copy".into());
+        warn!(
+            why,
+            "the state file is not converted to FLOWER_STORAGE_FORMAT; free space and request a \
+             compaction, or replace this member"
+        );
     }
     Ok(Stage::Running(start(env, settings, open).await?))
 }

@@ -5,9 +5,8 @@ use flower_api::{
     wire::{Problem, ReadClass},
 };
 use flower_engine::{
-    CallError, View, ViewError, deploy,
-    jobs::{self, Command, Declarations},
-    partition::catalog::{List, Tenancy},
+    CallError, View, deploy,
+    jobs::{self, Command},
     sequencer::{self, Reply},
 };
 
@@ -27,30 +26,6 @@ pub(crate) fn summaries(group: &Group, view: &dyn View) -> Result<Vec<Summary>, 
         None => Ok(Vec::new()),
     };
     group.stored(read())
-}
-
-/// Adds the jobs of the group's named partitions to `totals`, by declaration.
-pub(crate) async fn add_partition_jobs(
-    group: &Group,
-    totals: &mut Vec<Summary>,
-) -> Result<(), ViewError> {
-    let (mut declarations, mut next) = (Declarations::default(), Some(String::new()));
-    while let Some(after) = next {
-        let view = group.consensus.view();
-        let page = List::Tenancies.page::<Tenancy>(&*view, &after, 64)?;
-        for (partition, _) in page.iter().filter(|(_, tenancy)| tenancy.state.serves()) {
-            let view = partition.within(&*view);
-            if let Some(deployment) = declarations.get(&view)? {
-                let summaries = jobs::summaries(&view, deployment, group.env.clock.wall_ms())?;
-                summaries
-                    .into_iter()
-                    .for_each(|summary| add(totals, summary));
-            }
-        }
-        next = page.last().map(|(partition, _)| partition.to_string());
-        tokio::task::yield_now().await;
-    }
-    Ok(())
 }
 
 impl Tenant<'_> {
@@ -96,14 +71,4 @@ impl Tenant<'_> {
             other => Err(unexpected_reply("a command on jobs", &other)),
         }
     }
-}
-
-fn add(totals: &mut Vec<Summary>, one: Summary) {
-    let Some(total) = totals.iter_mut().find(|total| total.name == one.name) else {
-        return totals.push(one);
-    };
-    total.pending += one.pending;
-    total.failed += one.failed;
-    total.overdue_ms = total.overdue_ms.max(one.overdue_ms);
-    total.next_due_at = total.next_due_at.into_iter().chain(one.next_due_at).min();
 }

@@ -9,10 +9,17 @@ use flower_api::{
     report::{BuildInfo, FailedBuildInfo},
     wire::{Problem, ReadClass},
 };
-use flower_engine::{View, ViewError, deploy, partition::Partition};
+use flower_engine::{
+    View, ViewError,
+    deploy::{self, Inputs, Layout},
+    partition::{Partition, catalog::List},
+};
 
 use super::Group;
 use crate::env::Mono;
+
+/// The named partitions whose derived inputs are read.
+const SAMPLE: usize = 500;
 
 /// A partition of this node's group. It has no default, so a caller cannot forget to choose one.
 pub(crate) struct Tenant<'a> {
@@ -56,6 +63,33 @@ impl<'a> Tenant<'a> {
                 build,
                 failed_build,
             }))
+        };
+        self.group.stored(read())
+    }
+
+    /// What the versioned derived values have read. For `_`, this includes a sample of the group's
+    /// named partitions that run the same bundle.
+    pub fn derived_inputs(&self) -> Result<Inputs, Box<Problem>> {
+        let group = self.group.consensus.view();
+        let read = || {
+            let view = self.partition.within(&*group);
+            let Some(deployment) = deploy::current(&view)? else {
+                return Ok(Inputs::new());
+            };
+            let mut all = deploy::inputs(&view, &deployment)?;
+            if !self.partition.is_root() {
+                return Ok(all);
+            }
+            let mut deployment = Arc::unwrap_or_clone(deployment);
+            let hash = deployment.hash.clone();
+            for partition in List::Users(hash.as_bytes()).first(&*group, SAMPLE)? {
+                let view = partition.within(&*group);
+                Layout::read(&view, &hash)?.apply(&mut deployment)?;
+                for (name, inputs) in deploy::inputs(&view, &deployment)? {
+                    all.entry(name).or_default().extend(inputs);
+                }
+            }
+            Ok(all)
         };
         self.group.stored(read())
     }

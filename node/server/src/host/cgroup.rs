@@ -128,6 +128,18 @@ impl Cgroup {
         host.number(self.dir.join(self.version.usage_file()))
     }
 
+    /// The usage that the kernel cannot reclaim without killing a process.
+    pub(crate) fn unreclaimable_bytes(&self, host: &Host) -> Option<u64> {
+        let names: &[&str] = match self.version {
+            Version::V1 => &["total_rss", "total_shmem"],
+            Version::V2 => &["anon", "shmem", "sock", "slab_unreclaimable"],
+        };
+        let stat = host.read(self.dir.join("memory.stat")).ok()?;
+        let fields = stat.lines().filter_map(|line| line.split_once(' '));
+        let counted = fields.filter(|(name, _)| names.contains(name));
+        counted.map(|(_, bytes)| bytes.parse::<u64>().ok()).sum()
+    }
+
     /// OOM kills since the cgroup was created.
     pub fn oom_kills(&self, host: &Host) -> Option<u64> {
         host.field(self.dir.join(self.version.events_file()), "oom_kill")

@@ -25,6 +25,23 @@ impl Meter {
         Some(kib * 1024)
     }
 
+    /// The memory that counts towards `limit` and cannot be reclaimed. If `limit` is the cgroup's,
+    /// that includes its other processes.
+    pub(crate) fn unreclaimable_bytes(&self, limit: u64) -> Option<u64> {
+        let own = self.host.field("/proc/self/status", "RssAnon:")? * 1024;
+        let cgroup = self
+            .cgroup
+            .as_ref()
+            .filter(|_| self.limit_bytes() == Some(limit));
+        let all = cgroup.and_then(|cgroup| cgroup.unreclaimable_bytes(&self.host));
+        Some(own.max(all.unwrap_or(0)))
+    }
+
+    /// Bytes that the process has read from disk, rather than from the kernel's cache.
+    pub(crate) fn disk_read_bytes(&self) -> Option<u64> {
+        self.host.field("/proc/self/io", "read_bytes:")
+    }
+
     /// Current limit of the cgroup, in bytes.
     pub fn limit_bytes(&self) -> Option<u64> {
         self.cgroup.as_ref()?.current_limit_bytes(&self.host)

@@ -74,6 +74,7 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::CATCH_UP, post(capacity::catch_up))
         .route(path::COMPACT, post(capacity::compact))
         .route(path::TUNE, post(capacity::tune))
+        .route(path::LOWER_MEMORY, post(capacity::lower_memory))
         .route(path::FORK, post(fork::fork))
         .route(path::PREPARE_STOP, post(prepare_stop))
         .merge(super::backup::routes())
@@ -95,6 +96,7 @@ fn routed(front: &Front) -> Router<Front> {
         .route(backup::path::ACCEPT_LOSS, post(partitions::accept_loss));
     for (path, handler) in [
         (path::DEPLOYMENT, get(deployment)),
+        (path::DERIVED_INPUTS, get(derived_inputs)),
         (path::EXPLAIN_CELL, post(explain::cell)),
         (path::EXPLAIN_QUERY, post(explain::query)),
         (path::EXPORT, get(exports::export)),
@@ -259,6 +261,14 @@ async fn deployment(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
     answer(front, request, BODY, |front, _, _| async move {
         partitions::tenant(&*front.node()?, &uri)?.active_deployment()
+    })
+    .await
+}
+
+async fn derived_inputs(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
+    answer(front, request, BODY, |front, _, _| async move {
+        partitions::tenant(&*front.node()?, &uri)?.derived_inputs()
     })
     .await
 }

@@ -207,19 +207,16 @@ impl Call {
         if !self.parts.uri.path().split('/').skip(4).eq(["watch"]) {
             return proxy.run().await;
         }
+        node.watches.proxied_used()?;
         let Some(response) = proxy.run().await? else {
             return Ok(None);
         };
         if response.status() != StatusCode::OK {
             return Ok(Some(response));
         }
-        let free = node.cluster.groups.stream_permits.available_permits() as u64;
-        let caller = self.identity.caller();
-        let claim = (node.watches).claim_proxied(&self.partition, &caller, free + 1)?;
+        let ended = (node.watches).claim_proxied(&self.partition, &self.identity.caller())?;
         Ok(Some(response.map(|body| {
-            Body::from_stream(body.into_data_stream().inspect(move |_| {
-                let _held = &claim;
-            }))
+            Body::from_stream(body.into_data_stream().take_until(ended))
         })))
     }
 

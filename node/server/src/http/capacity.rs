@@ -1,4 +1,4 @@
-//! Admin routes for snapshot catch-up, compaction and the snapshot bandwidth limit.
+//! Admin routes for snapshot catch-up, compaction, resizing and the snapshot bandwidth limit.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use axum::{
 use flower_api::{
     MemberId,
     admin::{OfMember, code},
-    capacity::{Compact, SNAPSHOT_BANDWIDTH, Tune},
+    capacity::{Compact, LowerMemory, SNAPSHOT_BANDWIDTH, Tune},
     limits::MIB,
     wire::{self, Problem},
 };
@@ -73,6 +73,16 @@ pub(super) async fn tune(State(front): State<Front>, request: Request) -> Respon
         node.group
             .consensus
             .set_snapshot_bandwidth(call.snapshot_bandwidth_bytes);
+        Ok(node.group.done())
+    })
+    .await
+}
+
+pub(super) async fn lower_memory(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let call: LowerMemory = body::json(&bytes)?;
+        let node = addressed(&front, call.member)?;
+        node.capacity.lower_memory(call.limit_bytes).await?;
         Ok(node.group.done())
     })
     .await

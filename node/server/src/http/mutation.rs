@@ -28,6 +28,7 @@ use super::{
     calls::{Call, HandlerResult, json, passed_on, serve},
     names,
     problem::{malformed, respond, set, set_text, set_unique},
+    proxy,
 };
 use crate::{
     group::Found,
@@ -98,13 +99,17 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
     };
     let origin = call.origin();
     let routed = pin!(node.group.router.mutate(wanted, &permit, &origin));
-    match scoped(call.log_scope(), routed).await? {
+    let mut response = match scoped(call.log_scope(), routed).await? {
         Routed::There(answer) => match refusal(&answer) {
             Some(problem) => Err(problem),
             None => Ok(passed_on(answer)),
         },
         Routed::Here(reply) => mutated(*reply, &call.id),
+    }?;
+    if !node.group.router.leads() {
+        proxy::mark_via_follower(&call.parts.headers, &mut response);
     }
+    Ok(response)
 }
 
 /// A cancellation has the fingerprint of its target, which the caller must be allowed to call.

@@ -30,6 +30,9 @@ use crate::{
 /// Marks a proxied request. Its value is the cluster id.
 const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxied-by");
 
+/// Marks the response to a proxied mutation that a follower has passed on to its leader.
+const VIA_FOLLOWER: HeaderName = HeaderName::from_static("flower-via-follower");
+
 /// The request headers that are passed on.
 const REQUEST_HEADERS: [HeaderName; 7] = [
     standard::AUTHORIZATION,
@@ -78,6 +81,13 @@ pub(super) fn is_local(
         Verdict::NotReady(why) => Err(not_ready(format!("the node is not ready: {why}"))),
         Verdict::Ready if serves => Ok(true),
         Verdict::Ready => Err(partition.moving()),
+    }
+}
+
+/// Tells the node that has proxied a mutation that another node would save it a hop.
+pub(super) fn mark_via_follower(request: &HeaderMap, response: &mut Response) {
+    if request.contains_key(PROXIED_BY) {
+        set(response.headers_mut(), VIA_FOLLOWER, true);
     }
 }
 
@@ -141,7 +151,8 @@ impl Proxy<'_> {
 
     async fn attempt(&self, group: GroupId, attempts: &mut Attempts) -> Result<Attempt> {
         let groups = &self.node.cluster.groups;
-        let contact = groups.contact(group, &groups.addresses()?)?;
+        let writes = self.parts.headers.contains_key(names::IDEMPOTENCY_KEY);
+        let contact = groups.contact_for(group, &groups.addresses()?, writes)?;
         let path = self.parts.uri.path();
         let streams = match self.api {
             Api::Client => path.split('/').skip(4).eq(["watch"]),
@@ -160,8 +171,7 @@ impl Proxy<'_> {
             Ok(answer) => serde_json::from_slice::<Box<Problem>>(&answer.body).ok(),
             Err(_) => Some(unavailable(group, "none of its nodes responds")),
         };
-        let changes = self.parts.headers.contains_key(names::IDEMPOTENCY_KEY)
-            || (self.api == Api::Admin && !self.parts.method.is_safe());
+        let changes = writes || (self.api == Api::Admin && !self.parts.method.is_safe());
         attempts.uncertain |= changes && matches!(sent, Err(NoAnswer::Broken));
         attempts.refused = if matches!(sent, Err(NoAnswer::NotSent)) {
             attempts.refused + 1
@@ -187,6 +197,9 @@ impl Proxy<'_> {
             }
         }
         let mut answer = sent.map_err(|_| self.partition.moving())?;
+        if answer.headers.remove(VIA_FOLLOWER).is_some() {
+            groups.seek_leader(&contact);
+        }
         if attempts.uncertain {
             answer =
                 mark_response_uncertain(answer, self.parts.headers.contains_key(names::KEY_MINTED));
@@ -231,17 +244,7 @@ impl Proxy<'_> {
     ) -> Result<std::result::Result<Response, Sent>> {
         let (groups, watches) = (&self.node.cluster.groups, &self.node.watches);
         let env = &self.node.group.env;
-        let permit = groups
-            .stream_permits
-            .clone()
-            .try_acquire_owned()
-            .map_err(|_| {
-                let detail =
-                    "this node proxies too many watches; retry shortly or use another node";
-                Problem::new(429, wire::code::OVERLOADED, "Overloaded", detail)
-                    .retryable()
-                    .setting("FLOWER_LIMIT_WATCHES")
-            })?;
+        // A watch claims its slot once it is open, and the other group limits its exports.
         let (head, body) = match env
             .until(self.deadline, groups.streams.request(request))
             .await
@@ -262,10 +265,8 @@ impl Proxy<'_> {
             })));
         }
         let watches = watches.clone();
-        let stream = body.into_data_stream().take_until(async move {
-            watches.closing().await;
-            drop(permit);
-        });
+        let closing = async move { watches.closing().await };
+        let stream = body.into_data_stream().take_until(closing);
         let mut response = Response::new(Body::from_stream(stream));
         *response.headers_mut() = head.headers;
         Ok(Ok(response))

@@ -2,6 +2,7 @@
 //! shutdown.
 
 mod timed_stream;
+mod watches;
 
 use std::{
     convert::Infallible,
@@ -25,7 +26,7 @@ use hyper_util::{
     },
 };
 use parking_lot::Mutex;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -40,6 +41,7 @@ use crate::{
     users::tokens::Api,
 };
 use timed_stream::TimedStream;
+use watches::{Permit, Shared};
 
 /// Concurrent streams per HTTP/2 connection.
 const STREAMS: u32 = 256;
@@ -73,6 +75,7 @@ pub(super) struct Connections {
     idle_timeout: Duration,
     /// Concurrent connections per port.
     connections: usize,
+    pub(super) exempts_watches: Arc<AtomicBool>,
     unread: Arc<Unread>,
 }
 
@@ -82,6 +85,7 @@ impl Connections {
             stall: Duration::from_millis(settings.watches.stall_ms),
             idle_timeout: settings.http_idle_timeout,
             connections: settings.connections,
+            exempts_watches: Arc::default(),
             unread: Unread::new(settings.unread_bytes, env.clock.clone()),
             closing: CancellationToken::new(),
             graceful: Arc::new(Mutex::new(Some(GracefulShutdown::new()))),
@@ -108,6 +112,7 @@ impl Connections {
         let capacity = Arc::new(Semaphore::new(self.connections));
         let connection_table = ConnectionTable::new(env.clock.clone());
         let unread = Arc::clone(&self.unread);
+        let exempts_watches = self.exempts_watches.clone();
         env.tasks.spawn(role, async move {
             loop {
                 let (stream, from, permit) = tokio::select! {
@@ -120,7 +125,9 @@ impl Connections {
                 let Some(watcher) = graceful.lock().as_ref().map(GracefulShutdown::watcher) else {
                     break;
                 };
+                let permit = Arc::new(Mutex::new(Some(permit)));
                 let connection = Connection {
+                    permit: exempts_watches.load(Relaxed).then(|| permit.clone()),
                     env: task_env.clone(),
                     peer: from.ip(),
                     stall,
@@ -146,7 +153,7 @@ impl Connections {
                     if let Err(error) = ended {
                         debug!(%error, "connection closed with an error");
                     }
-                    drop(permit);
+                    permit.lock().take();
                 });
             }
             // Dropping the listener closes the port, but the task must not return before shutdown.
@@ -170,6 +177,8 @@ impl Connections {
 
 /// The context for serving one connection.
 struct Connection {
+    /// Its share of the connection limit, if a watch gives that back.
+    permit: Option<Permit>,
     peer: IpAddr,
     env: Env,
     stall: Duration,
@@ -215,24 +224,38 @@ impl Connection {
         ));
         let multiplexed = Arc::new(AtomicBool::new(false));
         let (http2, marker) = (multiplexed.clone(), plaintext.clone());
+        let shared = Shared::default();
+        let counted = shared.clone();
         let service = service_fn(move |mut request: Request<Incoming>| {
             http2.store(request.version() == Version::HTTP_2, Relaxed);
             if let Some(marker) = &marker {
                 request.extensions_mut().insert(marker.clone());
             }
             let (answers, call) = (self.reader.clone(), self.slot.call());
+            let watches = request.uri().path().ends_with("/watch");
+            let permit = match (watches, request.version()) {
+                (true, Version::HTTP_2) => {
+                    counted.add();
+                    None
+                }
+                (true, _) => self.permit.clone(),
+                (false, _) => None,
+            };
             let answer = (self.handler)(request.map(Body::new), self.peer);
-            async move { Ok::<_, Infallible>(call.until_taken(answers.hold(answer.await))) }
+            async move {
+                let response = watches::exempt(answer.await, permit);
+                Ok::<_, Infallible>(call.until_taken(answers.hold(response)))
+            }
         });
         let connection = builder(timer)
             .serve_connection(stream, service)
             .into_owned();
         let Some(plaintext) = plaintext else {
-            return Box::pin(self.watcher.watch(connection));
+            return shared.coalesce(Box::pin(self.watcher.watch(connection)));
         };
         let serving = plaintext.serve(self.env, connection, multiplexed, self.closing);
         // Shutdown waits until the watcher is dropped.
-        Box::pin(serving.inspect(move |_| drop(self.watcher)))
+        shared.coalesce(Box::pin(serving.inspect(move |_| drop(self.watcher))))
     }
 }
 
@@ -242,11 +265,7 @@ async fn next(
     listener: &mut dyn Listener,
     capacity: &Arc<Semaphore>,
     connection_table: &ConnectionTable,
-) -> (
-    Box<dyn ByteStream>,
-    SocketAddr,
-    tokio::sync::OwnedSemaphorePermit,
-) {
+) -> (Box<dyn ByteStream>, SocketAddr, OwnedSemaphorePermit) {
     loop {
         let permit = loop {
             if capacity.available_permits() == 0 {

@@ -85,6 +85,7 @@ async fn run_open(call: Call, body: Body) -> HandlerResult {
             from,
             allowed,
         },
+        wants_patches(&call),
     )?;
     let mut response = Response::new(Body::new(stream));
     let headers = response.headers_mut();
@@ -141,6 +142,11 @@ async fn run_change(call: Call, body: Body) -> HandlerResult {
     let mut response = json(StatusCode::OK, text);
     set(response.headers_mut(), header::REQUEST_ID, &call.id);
     Ok(response)
+}
+
+fn wants_patches(call: &Call) -> bool {
+    let mut parameters = call.parts.uri.query().unwrap_or_default().split('&');
+    parameters.any(|pair| pair == "patches=true")
 }
 
 /// A watch has several queries, so arguments in the URL would apply to none of them.

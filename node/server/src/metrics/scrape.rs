@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::report::{Report, Role};
+use flower_api::{
+    capacity::StorageFormat,
+    report::{Report, Role},
+};
 use prometheus::proto::{self, MetricFamily, MetricType};
 
 use super::{
@@ -170,6 +173,13 @@ fn tls(scrape: &mut Scrape, report: &Report) {
 }
 
 fn capacity(scrape: &mut Scrape, report: &Report) {
+    if let Some(resources) = &report.resources {
+        if let Some(format) = resources.storage_format {
+            scrape.flag("flower_storage_dense", format == StorageFormat::Dense);
+        }
+        scrape.number("flower_watch_limit", resources.watch_limit);
+        scrape.number("flower_cache_sheds_total", resources.cache_sheds);
+    }
     let Some(capacity) = &report.capacity else {
         return;
     };

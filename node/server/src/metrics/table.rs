@@ -258,6 +258,7 @@ pub const METRICS: &[Metric] = &[
         "Syncs of the log, state and snapshot files.",
     ),
     gauge("flower_watches", &[], "Open watches."),
+    gauge("flower_watch_limit", &[], "Limit on open watches."),
     gauge("flower_watched_queries", &[], "Distinct watched queries."),
     counter(
         "flower_watch_steps_total",
@@ -348,6 +349,16 @@ pub const METRICS: &[Metric] = &[
         "Memory limit suggested by the cache hit rate.",
     ),
     gauge("flower_workers", &[], "Number of JavaScript workers."),
+    counter(
+        "flower_cache_sheds_total",
+        &[],
+        "Times that memory pressure halved the caches.",
+    ),
+    gauge(
+        "flower_storage_dense",
+        &[],
+        "1 if the state file has the dense format.",
+    ),
     gauge(
         "flower_snapshot_bandwidth_bytes",
         &[],

@@ -5,7 +5,7 @@ use flower_api::{PartitionId, partitions::Quota};
 use super::scrape::Scrape;
 
 /// Named partitions per metric and quota.
-const TOP: usize = 10;
+pub(crate) const TOP_TENANTS: usize = 10;
 
 /// The limits of a [`Quota`].
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +42,28 @@ pub(crate) struct Tenants {
     pub refusals: [u64; 3],
 }
 
+impl Activity {
+    /// The values by which partitions are ranked.
+    pub fn values(&self) -> [f64; 6] {
+        let [storage, calls, watches] = self.refusals_per_second;
+        [
+            self.calls_per_second,
+            self.cpu_cores,
+            self.watches as f64,
+            storage,
+            calls,
+            watches,
+        ]
+    }
+}
+
 impl TenantSample {
+    /// The used share of each quota.
+    pub fn used_ratios(&self) -> [f64; 3] {
+        let kinds = [QuotaKind::Storage, QuotaKind::Calls, QuotaKind::Watches];
+        kinds.map(|kind| self.used_ratio(kind).unwrap_or(0.0))
+    }
+
     fn used(&self, kind: QuotaKind) -> Option<f64> {
         match kind {
             QuotaKind::Storage => self.stored_bytes.map(|bytes| bytes as f64),
@@ -112,7 +133,7 @@ impl Tenants {
             .filter(|(name, value)| *value > 0.0 || *name == PartitionId::ROOT)
             .partition(|(name, _)| *name == PartitionId::ROOT);
         named.sort_by(|a, b| b.1.total_cmp(&a.1));
-        for (name, value) in root.into_iter().chain(named.into_iter().take(TOP)) {
+        for (name, value) in root.into_iter().chain(named.into_iter().take(TOP_TENANTS)) {
             scrape.set(metric, &[&[name][..], labels].concat(), value);
         }
     }

@@ -84,6 +84,10 @@ fn report() -> Report {
         backup: Some(backup()),
         tls: Some(tls()),
         partitioning: Some(Default::default()),
+        resources: Some(flower_api::capacity::Resources {
+            storage_format: Some(flower_api::capacity::StorageFormat::Dense),
+            ..Default::default()
+        }),
         feature_levels: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),

@@ -130,6 +130,9 @@ impl Running {
 
     /// Keeps the caches within the memory limit. Returns when that takes a restart.
     pub async fn follow_limits(&self, host: &Host, policy: Policy) {
+        if policy.exempts_watch_connections() {
+            self.front.exempt_watch_connections();
+        }
         match &self.service {
             Some(service) => limits::follow(&service.components.capacity, host, policy).await,
             None => std::future::pending().await,

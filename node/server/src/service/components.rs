@@ -43,7 +43,7 @@ impl Components {
         );
         let cluster = Arc::new(Coordinator::new(&group, &backups));
         let watches = Watches::start(env, consensus, &group.queries, settings.watches);
-        let capacity = Arc::new(Monitor::new(&group, plan));
+        let capacity = Arc::new(Monitor::new(&group, &watches, &meter, plan));
         env.tasks.spawn("usage", capacity.clone().sample_usage());
         env.tasks
             .spawn("partitions", cluster.clone().lead_partitions());

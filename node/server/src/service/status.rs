@@ -66,6 +66,7 @@ impl Status {
             footprint: self.footprint(view),
             disk: self.group.consensus.disk(),
             capacity: Some(self.capacity.report()),
+            resources: Some(self.capacity.resources()),
             backup: Some(self.backups.status(view)),
             tls: self.group.env.net.tls().map(|tls| tls.status()),
             partitioning: self.cluster.partitioning(view).ok(),

@@ -246,6 +246,12 @@ impl Isolates {
         loaded
     }
 
+    /// The retention that a mutation declares, if its bundle served the last call.
+    pub(crate) fn retention_ms(&self, hash: &str, mutation: &str) -> Option<u64> {
+        let deployment = Some(self.kept.as_ref()?.deployment()).filter(|one| one.hash == hash)?;
+        deployment.manifest.functions.get(mutation)?.retention_ms
+    }
+
     /// Takes the read set of the last call, if it started and then failed.
     pub fn take_failed_reads(&mut self) -> Option<ReadSet> {
         self.kept.as_mut()?.take_failed_reads()

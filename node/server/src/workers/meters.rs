@@ -261,6 +261,21 @@ impl Meters {
         })
     }
 
+    /// Calls `visit` with each entry of [`Self::activity`].
+    pub fn visit(&self, mut visit: impl FnMut(&str, Activity)) {
+        self.with(|table, now_ms| {
+            for (name, meter) in &table.meters {
+                visit(name, meter.activity(now_ms));
+            }
+        });
+    }
+
+    pub fn activity_of(&self, partition: &str) -> Activity {
+        let activity =
+            |table: &mut Table, now_ms| Some(table.meters.get(partition)?.activity(now_ms));
+        self.with(activity).unwrap_or_default()
+    }
+
     /// Refusals since startup, by [`QuotaKind`].
     pub fn refusals(&self) -> [u64; 3] {
         self.0.table.lock().refusals

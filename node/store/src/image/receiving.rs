@@ -6,7 +6,10 @@ mod replay;
 use std::{ops::Bound, sync::Arc};
 
 use bytes::{Buf, Bytes};
-use flower_api::limits::{MIB, PEER_MESSAGE_BYTES};
+use flower_api::{
+    capacity::StorageFormat,
+    limits::{MIB, PEER_MESSAGE_BYTES},
+};
 use flower_engine::Space;
 use redb::{Durability, WriteTransaction};
 use xxhash_rust::xxh3::Xxh3;
@@ -17,6 +20,7 @@ use super::{
 };
 use crate::{
     backend::{self, OpenFile},
+    dense,
     disk::{Disk, FileName},
     error::Fatal,
     record::LogPosition,
@@ -46,6 +50,10 @@ pub struct Receiving {
     /// An incomplete large value: space, key, bytes so far.
     partial: Option<(Space, Vec<u8>, Vec<u8>)>,
     space: u8,
+    /// The last record's space and key.
+    last: Option<(Space, Vec<u8>)>,
+    /// The file's format; `None` leaves it to the group.
+    wanted: Option<StorageFormat>,
 }
 
 /// A complete, verified snapshot that is not yet durable.
@@ -83,6 +91,8 @@ impl Receiving {
         let found = backend::open(&*disk, FILE, cache_bytes, &state::make_tables)
             .map_err(|e| failed(&e))?;
         Ok(Self {
+            wanted: disk.storage_format(),
+            last: None,
             disk,
             file: Some(found.open),
             header: None,
@@ -224,12 +234,28 @@ impl Receiving {
 
     /// Appends records, which must sort after all others in their space.
     fn insert(&mut self, space: Space, rows: &[(&[u8], &[u8])]) -> Result<(), ImageError> {
-        let failed = |e: redb::Error| match e {
-            redb::Error::UnorderedKey => refused("its keys are out of order"),
-            other => Fatal::with(FILE, "receiving a snapshot", other).into(),
-        };
+        let last = self.last.as_ref().filter(|(of, _)| *of == space);
+        let keys = (last.map(|(_, key)| &key[..]).into_iter()).chain(rows.iter().map(|row| row.0));
+        if !keys.is_sorted_by(|a, b| a < b) {
+            return Err(refused("its keys are out of order"));
+        }
+        if let Some((key, _)) = rows.last() {
+            self.last = Some((space, key.to_vec()));
+        }
+        let failed = |e: redb::Error| Fatal::with(FILE, "receiving a snapshot", e);
+        let (totals, wanted) = (self.totals, self.wanted);
         let txn = self.transaction().map_err(failed)?;
-        append(txn, space, rows).map_err(failed)?;
+        let written = match dense::Writer::open(txn, space, &totals, wanted).map_err(failed)? {
+            Some(writer) => {
+                let changes: Vec<_> = rows
+                    .iter()
+                    .map(|(key, value)| (*key, Some(*value)))
+                    .collect();
+                writer.write(&changes, &mut |_, _| ())
+            }
+            None => append(txn, space, rows),
+        };
+        written.map_err(failed)?;
         for (key, value) in rows {
             self.totals.add(space, key, value);
             self.uncommitted += (key.len() + value.len()) as u64;
@@ -290,6 +316,7 @@ impl Verified {
     ) -> Result<Box<Self>, Fatal> {
         let failed = |e: ImageError| Fatal::new(format!("cannot copy the state: {e}"));
         let mut receiving = Receiving::start(disk, cache_bytes)?;
+        receiving.wanted = receiving.wanted.or(view.storage_format());
         for frame in ImageReader::new(view) {
             match receiving.accept(&frame?).map_err(failed)? {
                 Received::More(more) => receiving = *more,

@@ -2,10 +2,11 @@
 
 use std::ops::Bound;
 
+use flower_api::capacity::StorageFormat;
 use flower_engine::Write;
 use redb::{Table, WriteTransaction};
 
-use crate::{tables, view::Totals};
+use crate::{dense, tables, view::Totals};
 
 type Bytes = &'static [u8];
 
@@ -16,10 +17,20 @@ const MIN_BULK: usize = 4;
 /// many bytes each record has grown.
 pub(crate) fn write_run(
     txn: &WriteTransaction,
+    wanted: Option<StorageFormat>,
     mut run: &[&Write],
     totals: &mut Totals,
     resized: &mut impl FnMut(&Write, i64),
 ) -> Result<(), redb::Error> {
+    if let Some(writer) = dense::Writer::open(txn, run[0].space, totals, wanted)? {
+        let changes: Vec<_> = run
+            .iter()
+            .map(|write| (&write.key[..], write.value.as_deref()))
+            .collect();
+        return writer.write(&changes, &mut |at, old| {
+            count(run[at], old, totals, resized)
+        });
+    }
     let mut table = txn.open_table(tables::of_space(run[0].space))?;
     // New keys since the last attempt. Attempts back off while the keys are scattered.
     let (mut inserted, mut patience) = (0, 1);
@@ -35,26 +46,40 @@ pub(crate) fn write_run(
     Ok(())
 }
 
+/// Accounts for a write that replaces `old`.
+fn count(
+    write @ Write { space, key, value }: &Write,
+    old: Option<&[u8]>,
+    totals: &mut Totals,
+    resized: &mut impl FnMut(&Write, i64),
+) {
+    if let Some(value) = value {
+        totals.add(*space, key, value);
+    }
+    if let Some(old) = old {
+        totals.subtract(*space, key, old);
+    }
+    let size = |value: Option<&[u8]>| value.map_or(0, |value| (key.len() + value.len()) as i64);
+    resized(write, size(value.as_deref()) - size(old));
+}
+
 /// Returns whether the key is new.
 fn write_one(
     table: &mut Table<Bytes, Bytes>,
-    write @ Write { space, key, value }: &Write,
+    write @ Write { key, value, .. }: &Write,
     totals: &mut Totals,
     resized: &mut impl FnMut(&Write, i64),
 ) -> Result<bool, redb::Error> {
     let before = match value {
-        Some(value) => {
-            totals.add(*space, key, value);
-            table.insert(&key[..], &value[..])?
-        }
+        Some(value) => table.insert(&key[..], &value[..])?,
         None => table.remove(&key[..])?,
     };
-    if let Some(before) = &before {
-        totals.subtract(*space, key, before.value());
-    }
-    let size = |value: Option<&[u8]>| value.map_or(0, |value| (key.len() + value.len()) as i64);
-    let old = before.as_ref().map(|before| before.value());
-    resized(write, size(value.as_deref()) - size(old));
+    count(
+        write,
+        before.as_ref().map(|before| before.value()),
+        totals,
+        resized,
+    );
     Ok(value.is_some() && before.is_none())
 }
 
@@ -71,10 +96,9 @@ fn fill_gap(
         None => run.len(),
     };
     let filled = if fitting < MIN_BULK { 0 } else { fitting };
-    for write @ Write { space, key, value } in &run[..filled] {
+    for write @ Write { key, value, .. } in &run[..filled] {
         if let Some(value) = value {
-            totals.add(*space, key, value);
-            resized(write, (key.len() + value.len()) as i64);
+            count(write, None, totals, resized);
             cursor.insert_before(&key[..], &value[..])?;
         }
     }

@@ -53,7 +53,7 @@ impl Commit {
         txn.set_durability(Durability::None)?;
         for run in last_writes(self.view.buffered()).chunk_by(|a, b| a.space == b.space) {
             let resized = &mut |write: &_, bytes| sizes.note(&mut changes, write, bytes);
-            write_run(&txn, run, &mut standing.totals, resized)?;
+            write_run(&txn, self.open.wanted, run, &mut standing.totals, resized)?;
         }
         if let Some((position, bytes)) = &self.membership {
             put_membership(&txn, *position, bytes)?;

@@ -1,7 +1,9 @@
 //! Allocated and fragmented bytes of the state file. redb counts them by reading every page while
 //! it blocks writers, so only small files are measured. The others are estimated from the totals.
 
-use crate::{backend::OpenFile, view::Totals};
+use flower_api::capacity::StorageFormat;
+
+use crate::{backend::OpenFile, view::StateView};
 
 /// Files up to this size are measured.
 pub(super) const MEASURED_FILE_BYTES: u64 = 32 << 20;
@@ -22,8 +24,12 @@ pub(super) struct Usage {
     records: u64,
 }
 
-fn record_bytes(totals: &Totals) -> u64 {
-    totals.stored_bytes() + totals.all_records() * RECORD_OVERHEAD_BYTES
+fn record_bytes(view: &StateView) -> u64 {
+    let entries = match view.storage_format() {
+        Some(StorageFormat::Dense) => 0,
+        _ => view.committed_totals().all_records(),
+    };
+    view.encoded_bytes() + entries * RECORD_OVERHEAD_BYTES
 }
 
 impl Usage {
@@ -39,7 +45,7 @@ impl Usage {
     }
 
     /// The last measurement of a small file, or else an estimate that extrapolates it.
-    pub fn current(measured: Option<Self>, file_bytes: u64, totals: &Totals) -> Self {
+    pub fn current(measured: Option<Self>, file_bytes: u64, view: &StateView) -> Self {
         if let Some(exact) = measured.filter(|_| file_bytes <= MEASURED_FILE_BYTES) {
             return exact;
         }
@@ -48,7 +54,7 @@ impl Usage {
             .map_or(TYPICAL_RATIO, |one| {
                 one.allocated as f64 / one.records as f64
             });
-        let records = record_bytes(totals);
+        let records = record_bytes(view);
         Self {
             allocated: file_bytes.min((records as f64 * ratio) as u64),
             fragmented: file_bytes.saturating_sub(records),

@@ -24,6 +24,11 @@ impl StateView {
         self.sizes.of(partition, totals.iter().sum())
     }
 
+    /// The named partitions that hold data, with their [bytes](Self::committed_bytes_of).
+    pub fn committed_sizes(&self) -> impl Iterator<Item = (&Partition, u64)> {
+        self.sizes.iter()
+    }
+
     /// The exact bytes once `pending` is applied too. It looks up the partition's buffered keys.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use flower_engine::{Direction, Space, View, ViewError};
 use redb::{ReadOnlyTable, ReadTransaction};
 
-use crate::{backend::OpenFile, tables};
+use crate::{backend::OpenFile, dense, tables};
 
 /// The cached last key of a receipt shard. An empty shard has an empty key.
 type LastKey = OnceLock<Box<[u8]>>;
@@ -17,6 +17,8 @@ type LastKey = OnceLock<Box<[u8]>>;
 pub(crate) struct Stored {
     // Declared first, so that the transaction ends before the file closes.
     tables: Vec<ReadOnlyTable<&'static [u8], &'static [u8]>>,
+    /// The size of the blocks, if the file is dense.
+    pub block_bytes: Option<u64>,
     /// Indexed by first byte, which is a receipt's shard.
     last_receipts: Box<[LastKey]>,
     /// Keeps the file open, even after a snapshot has replaced it. `None` if the owner does that.
@@ -31,9 +33,14 @@ impl Stored {
             .collect::<Result<_, _>>()?;
         Ok(Self {
             tables,
+            block_bytes: dense::block_bytes(&txn.open_table(tables::OWN)?)?,
             last_receipts: (0..=u8::MAX).map(|_| LastKey::new()).collect(),
             _file: file.cloned(),
         })
+    }
+
+    fn has_blocks(&self, space: Space) -> bool {
+        self.block_bytes.is_some() && dense::is_packed(space)
     }
 
     /// Whether `key` sorts after all receipts of its shard. A new UUIDv7 nearly always does, which
@@ -70,7 +77,11 @@ impl View for Stored {
         if space == Space::Receipts && self.is_after_receipts(key)? {
             return Ok(None);
         }
-        let found = self.tables[space as usize].get(key);
+        let table = &self.tables[space as usize];
+        if self.has_blocks(space) {
+            return dense::get(table, key).map_err(|e| unreadable(space, e));
+        }
+        let found = table.get(key);
         let found = found.map_err(|e| unreadable(space, e))?;
         Ok(found.map(|raw| Bytes::copy_from_slice(raw.value())))
     }
@@ -86,7 +97,12 @@ impl View for Stored {
         if is_empty_range(from, to) {
             return Ok(());
         }
-        let range = self.tables[space as usize].range::<&[u8]>((from, to));
+        let table = &self.tables[space as usize];
+        if self.has_blocks(space) {
+            let scanned = dense::scan(table, (from, to), direction, visit);
+            return scanned.map_err(|e| unreadable(space, e));
+        }
+        let range = table.range::<&[u8]>((from, to));
         let mut range = range.map_err(|e| unreadable(space, e))?;
         loop {
             let next = match direction {

@@ -355,6 +355,9 @@ fn env(cluster: &ValidatedCluster, namespace: &str) -> Vec<Value> {
         var("FLOWER_LOG_FORMAT", "json".to_owned()),
         var("FLOWER_STOP_GRACE_MS", STOP_GRACE_MS.to_string()),
     ]);
+    if let Some(format) = cluster.capacity.format {
+        all.push(var("FLOWER_STORAGE_FORMAT", format.name().to_owned()));
+    }
     if !cluster.is_first_group() {
         all.push(var("FLOWER_JOIN_CLUSTER", "true".to_owned()));
     }

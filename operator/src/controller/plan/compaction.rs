@@ -39,6 +39,20 @@ fn bloated(facts: Facts<'_>, ordinal: Ordinal) -> Option<bool> {
     )
 }
 
+/// Whether the pod could not convert its file when it started, and may try again.
+fn unconverted(facts: Facts<'_>, ordinal: Ordinal) -> Option<bool> {
+    let last = facts.capacity(ordinal)?.compaction.last.as_ref();
+    let failed = last.filter(|last| last.error.is_some());
+    let age =
+        |last: &CompactionResult| facts.observed.now.as_second() - (last.at_ms / 1_000) as i64;
+    let pending = facts
+        .observed
+        .report(ordinal)?
+        .resources?
+        .conversion_pending;
+    Some(pending && failed.is_none_or(|last| age(last) >= RETRY_SECONDS))
+}
+
 /// Whether the last result suggests that another compaction would at least halve the file.
 fn worth_repeating(facts: Facts<'_>, last: &CompactionResult, used: &Footprint) -> bool {
     let age = facts.observed.now.as_second() - (last.at_ms / 1_000) as i64;
@@ -64,7 +78,10 @@ fn candidate(facts: Facts<'_>, view: &RaftView) -> Option<Ordinal> {
         })
         .filter(|at| {
             facts.requested(*at, labels::COMPACT)
-                || (automatic && bloated(facts, *at) == Some(true))
+                || (automatic
+                    && [bloated, unconverted]
+                        .iter()
+                        .any(|due| due(facts, *at) == Some(true)))
         })
         .filter(|at| {
             (0..facts.cluster.replicas)

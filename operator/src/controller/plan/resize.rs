@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use flower_api::sizing::{self, Profile, Workload};
 use k8s_openapi::{
     api::core::v1::{Pod, ResourceRequirements},
     apimachinery::pkg::api::resource::Quantity,
@@ -84,9 +85,14 @@ impl Sizes {
         })
     }
 
-    /// The page cache cannot shrink, and Kubernetes neither removes entries nor changes QoS classes.
-    fn can_become(&self, wanted: &Self) -> bool {
-        self.limits.get("memory") <= wanted.limits.get("memory")
+    fn memory_bytes(&self) -> Option<u64> {
+        u64::try_from(self.limits.get("memory")? / 1_000).ok()
+    }
+
+    /// Kubernetes neither removes entries nor changes QoS classes. `floor` is the lowest memory limit
+    /// that the running node can take, if it can shrink at all.
+    fn can_become(&self, wanted: &Self, floor: Option<u64>) -> bool {
+        floor.or(self.memory_bytes()).min(self.memory_bytes()) <= wanted.memory_bytes()
             && self.guaranteed() == wanted.guaranteed()
             && self
                 .limits
@@ -102,7 +108,29 @@ impl Sizes {
 /// Whether pods of the `old` spec can be resized to the `new` one.
 pub(crate) fn is_possible(old: &ValidatedCluster, new: &ValidatedCluster) -> bool {
     statefulset::shape_hash(old) == statefulset::shape_hash(new)
-        && Sizes::of(&old.resources).can_become(&Sizes::of(&new.resources))
+        && Sizes::of(&old.resources).can_become(&Sizes::of(&new.resources), floor(old))
+}
+
+/// The lowest memory limit that a node of this spec is expected to take in place.
+fn floor(cluster: &ValidatedCluster) -> Option<u64> {
+    let variable = |name: &str| {
+        let set = cluster.pod.env.iter().find(|one| one.name == name)?;
+        set.value.as_deref()
+    };
+    let (profile, load) = (
+        Profile::named(variable("FLOWER_PROFILE")),
+        Workload::of_variables(variable),
+    );
+    let limit = Sizes::of(&cluster.resources).memory_bytes()?;
+    let plan = profile.split(limit, cluster.cache, load).ok()?;
+    Some(sizing::min_limit(&plan, cluster.cache, load))
+}
+
+/// The wanted memory limit, if it is below the one that the pod runs with.
+pub(crate) fn lower_memory(facts: Facts<'_>, ordinal: Ordinal) -> Option<u64> {
+    let running = Sizes::running(facts.observed.pod_objects.get(&ordinal)?)?.memory_bytes()?;
+    let wanted = Sizes::of(&facts.cluster.resources).memory_bytes();
+    wanted.filter(|wanted| *wanted < running)
 }
 
 fn state(facts: Facts<'_>, ordinal: Ordinal) -> State {
@@ -121,8 +149,10 @@ fn in_place(facts: Facts<'_>, ordinal: Ordinal) -> Option<State> {
     facts.capacity(ordinal)?;
     let pod = facts.observed.pod_objects.get(&ordinal)?;
     let (wanted, running) = (Sizes::of(&facts.cluster.resources), Sizes::running(pod)?);
+    let resources = facts.observed.report(ordinal)?.resources;
+    let floor = resources.and_then(|resources| resources.min_memory_bytes);
     if facts.annotation(ordinal, labels::SHAPE_HASH)? != statefulset::shape_hash(facts.cluster)
-        || !running.can_become(&wanted)
+        || !running.can_become(&wanted, floor)
     {
         return None;
     }

@@ -1,6 +1,6 @@
 //! Validation of the catch-up, growth and compaction settings.
 
-use flower_api::capacity::{SNAPSHOT_BANDWIDTH, SNAPSHOT_BANDWIDTH_BYTES};
+use flower_api::capacity::{SNAPSHOT_BANDWIDTH, SNAPSHOT_BANDWIDTH_BYTES, StorageFormat};
 
 use super::{MAX_VOLUME_BYTES, MIN_VOLUME_BYTES, Refusal, bytes_within};
 use crate::crd::FlowerClusterSpec;
@@ -14,6 +14,7 @@ pub struct Policy {
     pub(crate) catch_up: Option<Lag>,
     pub(crate) auto_grow: Option<Growth>,
     pub(crate) compaction: Option<Bloat>,
+    pub(crate) format: Option<StorageFormat>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -52,6 +53,7 @@ pub(super) fn policy(spec: &FlowerClusterSpec) -> Result<Policy, Refusal> {
             )?),
             None => (!in_env).then_some(SNAPSHOT_BANDWIDTH_BYTES),
         },
+        format: spec.storage.format,
         catch_up: catch_up.enabled.then_some(Lag {
             entries: catch_up.lag_entries,
             bytes: bytes_within("snapshot.catchUp.lagBytes", &catch_up.lag_bytes, &any)?,

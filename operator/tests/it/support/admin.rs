@@ -50,6 +50,9 @@ pub struct Node {
     pub free_bytes: u64,
     pub capacity: Capacity,
     pub footprint: Footprint,
+    pub resources: Option<flower_api::capacity::Resources>,
+    /// Requests to lower the memory that it has yet to answer with "retry".
+    pub busy_resizes: u32,
     /// It responds, but receives no entries.
     pub stalled: bool,
     /// Its state differs from that of the other members.
@@ -69,6 +72,9 @@ impl Node {
         self.capacity.snapshot_bandwidth_bytes = SNAPSHOT_BANDWIDTH_BYTES;
         if std::mem::take(&mut self.capacity.compaction.pending) {
             self.footprint = footprint();
+            self.resources
+                .iter_mut()
+                .for_each(|one| one.conversion_pending = false);
         }
         self
     }
@@ -140,6 +146,8 @@ impl Group {
                 free_bytes: 1 << 29,
                 capacity: Capacity::default(),
                 footprint: footprint(),
+                resources: None,
+                busy_resizes: 0,
                 stalled: false,
                 diverged: false,
                 receiving: None,
@@ -298,6 +306,7 @@ impl Group {
             partitioning: (!self.released).then(|| self.partitioning.clone()),
             backup: (!self.released).then(|| self.backup.clone()),
             tls: node.tls.clone(),
+            resources: node.resources,
             feature_levels: self.feature_levels,
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
             state_checksum: format!("{:x}", node.log + u64::from(node.diverged)),

@@ -160,6 +160,7 @@ impl Case {
             replayed_entries: 0,
             full_repairs: 0,
             partitioning: None,
+            resources: None,
             feature_levels: None,
             backup: None,
             tls: None,

@@ -186,6 +186,29 @@ impl AdminApi for Fake {
             })
         })
     }
+    async fn lower_memory(
+        &self,
+        at: &Endpoint,
+        call: &flower_api::capacity::LowerMemory,
+    ) -> Result<Done, AdminError> {
+        self.change(
+            at,
+            format!("lower {}", call.limit_bytes >> 20),
+            |group, at| {
+                let node = group.nodes.get_mut(at).expect("reachable");
+                assert!(node.resources.is_some() && node.member == call.member);
+                if node.busy_resizes > 0 {
+                    node.busy_resizes -= 1;
+                    let busy =
+                        flower_api::wire::Problem::new(503, "not-ready", "Memory in use", "");
+                    return Err(AdminError::Refused(Box::new(busy.retryable())));
+                }
+                Ok(Done {
+                    configuration: None,
+                })
+            },
+        )
+    }
     async fn add_learner(&self, at: &Endpoint, call: &AddLearner) -> Result<Done, AdminError> {
         self.change(at, format!("add {}", call.member), |group, at| {
             let mut next = group.fenced(at, &call.fence)?;

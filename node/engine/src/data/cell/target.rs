@@ -28,9 +28,27 @@ pub(crate) fn cell(id: &CellId) -> Vec<u8> {
     [&[CELL], id.as_bytes()].concat()
 }
 
+/// The prefix of the targets for a derived value's cells.
+pub(crate) fn cells(name: &str) -> Vec<u8> {
+    [&[CELL], name.as_bytes(), b"\0"].concat()
+}
+
 /// The cell that a target refers to; `None` for rows and windows.
 pub(crate) fn as_cell(target: &[u8]) -> Option<CellId> {
     CellId::from_bytes(target.strip_prefix(&[CELL])?)
+}
+
+/// The name of the table, derived value or index (`table.index`) that a target belongs to.
+pub(crate) fn input(target: &[u8]) -> Vec<u8> {
+    let mut names = target.get(1..).unwrap_or_default().split(|byte| *byte == 0);
+    let name = names.next().unwrap_or_default();
+    match names.next().filter(|_| target.first() == Some(&INDEX)) {
+        None => name.to_vec(),
+        Some(physical) => {
+            let index = physical.split(|byte| *byte == b'.').next();
+            [name, b".", index.unwrap_or_default()].concat()
+        }
+    }
 }
 
 /// A decoded target.

@@ -75,6 +75,7 @@ impl Isolate {
             errors: Default::default(),
             allow: None,
             internal: false,
+            retention_ms: None,
         };
         calls::result(name, &function, outcome, false, &self.limits)
             .map(drop)

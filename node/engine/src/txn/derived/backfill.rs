@@ -17,7 +17,7 @@ use flower_api::{
 use super::{evaluate::Step, suspension::NestedProgress};
 use crate::{
     data::{
-        cell::{Cell, CellId},
+        cell::{Cell, CellId, Generation, target},
         key::Space,
         record::{self, Row},
     },
@@ -51,6 +51,14 @@ const FAILING: u8 = b'f';
 pub(super) const KEPT: u8 = b'k';
 const ROOT: u8 = b'n';
 pub(super) const ROW: u8 = b'r';
+/// A cell that a mutation changed, and that the new deployment shares with the active one.
+pub(super) const SHARED: u8 = b's';
+
+/// The cell that a suspended evaluation stored, if this key of a change log names one.
+pub(crate) fn suspended_cell(key: &[u8]) -> Option<CellId> {
+    let entry = key.strip_prefix(&Generation::of_reader(key)?.log()[..])?;
+    CellId::from_bytes(entry.strip_prefix(&[KEPT])?)
+}
 
 /// Cells to be made roots and evaluated.
 #[derive(Debug, Clone, Default)]
@@ -131,6 +139,13 @@ impl Transaction {
         let building = self.building.take()?;
         let (_, patch) = self.finish();
         Some((patch, building.build, building.followed))
+    }
+
+    /// Whether this is a backfill batch, and the active deployment maintains this value's cells.
+    pub(super) fn is_shared(&self, name: &str) -> bool {
+        self.building
+            .as_ref()
+            .is_some_and(|b| b.build.kept.contains(name))
     }
 
     pub(super) fn note_key(&self, kind: u8, rest: &[u8]) -> Vec<u8> {
@@ -214,6 +229,16 @@ impl Transaction {
         for (key, _) in &roots.found {
             self.replay_root(key)?;
         }
+        let shared = self.take_logged(SHARED, REPLAY_LIMIT)?;
+        for id in shared
+            .found
+            .iter()
+            .filter_map(|(key, _)| CellId::from_bytes(key))
+        {
+            for reader in self.readers(&target::cell(&id))? {
+                self.mark(reader)?;
+            }
+        }
         self.mark_changes()?;
         let cost = self.cost;
         self.limits = whole;
@@ -227,7 +252,7 @@ impl Transaction {
             self.limits.ranges += times(building.share.ranges);
             self.limits.cells += times(building.share.cells);
         }
-        Ok(rows.end && roots.end)
+        Ok(rows.end && roots.end && shared.end)
     }
 
     /// Takes over the pending cells of one kind from earlier batches.
@@ -361,7 +386,7 @@ impl Transaction {
     fn carried(&self, running: &Deployment, old: &CellId) -> Option<CellId> {
         let declared = self.deployment.manifest.derived.get(old.name())?;
         let before = running.manifest.derived.get(old.name())?;
-        if declared.materialize != Materialize::Always {
+        if declared.materialize != Materialize::Always || self.is_shared(old.name()) {
             return None;
         }
         CellId::new(old.name(), declared, &old.key_json(before)).ok()
@@ -372,7 +397,7 @@ impl Transaction {
         let Some(declared) = running.manifest.derived.get(id.name()) else {
             return Ok(None);
         };
-        let (space, key) = id.location(declared, running.generation);
+        let (space, key) = id.location(declared, running.generation_of(id.name()));
         let found = self.view.get(space, &key)?;
         Ok(found.and_then(|value| Cell::decode(&value)))
     }

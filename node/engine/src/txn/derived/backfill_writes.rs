@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 
-use super::backfill::{ALWAYS, ROW};
+use super::backfill::{ALWAYS, ROW, SHARED};
 use crate::{
     data::{
         cell::CellId,
@@ -128,6 +128,19 @@ impl Transaction {
         }
         match self.pending()? {
             Some(build) if build.logging => self.note(&build, ALWAYS, id.as_bytes(), Bytes::new()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Logs for the backfill that a cell has changed, if the new deployment keeps it.
+    pub(super) fn log_kept_change(&mut self, id: &CellId) -> Result<()> {
+        if self.building.is_some() {
+            return Ok(());
+        }
+        match self.pending()? {
+            Some(build) if build.logging && build.kept.contains(id.name()) => {
+                self.note(&build, SHARED, id.as_bytes(), Bytes::new())
+            }
             _ => Ok(()),
         }
     }

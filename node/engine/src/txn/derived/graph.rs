@@ -77,6 +77,8 @@ pub(crate) struct Graph {
     pub(super) hollow: BTreeSet<CellId>,
     /// Stored cells with `onError: "reject"` that this call evaluated.
     pub(super) strict: BTreeSet<CellId>,
+    /// The keys of input records that are known to exist.
+    inputs: BTreeSet<Vec<u8>>,
     pub(super) changed_rows: BTreeSet<(String, String)>,
     pub(super) changed_entries: BTreeSet<(IndexName, Vec<u8>)>,
     /// The size of the keys of the changed rows and entries.
@@ -148,7 +150,7 @@ impl Transaction {
         let deployment = std::sync::Arc::clone(&self.deployment);
         let (space, key) = id.location(
             Self::derived(&deployment, id.name())?,
-            deployment.generation,
+            deployment.generation_of(id.name()),
         );
         let before = self.read(space, &key)?;
         let record = match &before {
@@ -178,7 +180,7 @@ impl Transaction {
         let deployment = std::sync::Arc::clone(&self.deployment);
         let (space, key) = id.location(
             Self::derived(&deployment, id.name())?,
-            deployment.generation,
+            deployment.generation_of(id.name()),
         );
         let Some(state) = self.graph.cells.get(id) else {
             return Ok(());
@@ -192,7 +194,10 @@ impl Transaction {
             (Some(before), Some(value)) if same_body(before, &value) => self.unput(space, &key),
             (_, value) => self.put(space, key, value)?,
         }
-        Ok(())
+        match Self::derived(&deployment, id.name())?.version {
+            Some(_) => self.log_kept_change(id),
+            None => Ok(()),
+        }
     }
 
     /// Writes or deletes a marker, a key whose presence is its only information.
@@ -233,21 +238,33 @@ impl Transaction {
 
     /// The cells that read a row or a cell.
     pub(super) fn readers(&mut self, target: &[u8]) -> Result<Vec<CellId>> {
-        let prefix = target::readers_of(self.deployment.generation, target);
+        let prefix = target::readers_of(self.deployment.reader_generation(), target);
         let mut found = Vec::new();
         self.scan_prefix(Space::Readers, &prefix, &mut |key| {
             found.extend(CellId::from_bytes(&key[prefix.len()..]));
             true
         })?;
-        Ok(found)
+        Ok(self.maintained(found))
+    }
+
+    /// The cells that this transaction keeps up to date, given their names in reader records.
+    pub(super) fn maintained(&self, stored: impl IntoIterator<Item = CellId>) -> Vec<CellId> {
+        let own = stored
+            .into_iter()
+            .filter_map(|id| self.deployment.reader(id));
+        own.filter(|id| !self.is_shared(id.name())).collect()
     }
 
     fn has_reader(&mut self, id: &CellId) -> Result<bool> {
-        let prefix = target::readers_of(self.deployment.generation, &target::cell(id));
+        let prefix = target::readers_of(self.deployment.reader_generation(), &target::cell(id));
         let mut found = false;
-        self.scan_prefix(Space::Readers, &prefix, &mut |_| {
-            found = true;
-            false
+        let deployment = std::sync::Arc::clone(&self.deployment);
+        // A backfill must not collect a cell that the active deployment reads.
+        let any = self.is_shared(id.name());
+        self.scan_prefix(Space::Readers, &prefix, &mut |key| {
+            let reader = || deployment.reader(CellId::from_bytes(&key[prefix.len()..])?);
+            found = any || reader().is_some();
+            !found
         })?;
         Ok(found)
     }
@@ -256,7 +273,8 @@ impl Transaction {
     pub(crate) fn row_roots(&mut self, table: &str, id: &str, present: bool) -> Result<()> {
         let deployment = std::sync::Arc::clone(&self.deployment);
         for (name, declared) in &deployment.manifest.derived {
-            if declared.materialize == Materialize::Each(table.to_owned()) {
+            if declared.materialize == Materialize::Each(table.to_owned()) && !self.is_shared(name)
+            {
                 self.set_root(&CellId::of_row(name, id), present)?;
             }
         }
@@ -350,9 +368,15 @@ impl Transaction {
         }
         let (before, after): (BTreeSet<&Bytes>, BTreeSet<&Bytes>) =
             (old.iter().collect(), new.iter().collect());
-        let of = self.deployment.generation;
+        let (of, reader) = (
+            self.deployment.reader_generation(),
+            self.deployment.as_reader(id),
+        );
+        let versioned = Self::derived(&self.deployment, id.name())?
+            .version
+            .is_some();
         for target in before.difference(&after) {
-            for key in self.stored_reader(target, id)? {
+            for key in self.stored_reader(target, &reader)? {
                 self.put_mark(Space::Readers, key, None)?;
             }
             if let Some(cell) = target::as_cell(target) {
@@ -364,16 +388,28 @@ impl Transaction {
             if unwritten && target::as_cell(target).is_some() {
                 continue;
             }
-            for key in target::reader_keys(of, target, id) {
+            for key in target::reader_keys(of, target, &reader) {
                 self.put_mark(Space::Readers, key, Some(Bytes::new()))?;
             }
+            if versioned {
+                self.record_input(id.name(), target)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Records that a versioned value has read a target's table, index or derived value.
+    fn record_input(&mut self, name: &str, target: &[u8]) -> Result<()> {
+        let key = self.deployment.input_key(name, &target::input(target));
+        if self.graph.inputs.insert(key.clone()) && self.read(Space::Readers, &key)?.is_none() {
+            self.put(Space::Readers, key, Some(Bytes::new()))?;
         }
         Ok(())
     }
 
     /// The keys of a dependency's existing reader records, in the legacy or the current format.
     fn stored_reader(&mut self, target: &[u8], id: &CellId) -> Result<Vec<Vec<u8>>> {
-        let of = self.deployment.generation;
+        let of = self.deployment.reader_generation();
         if let Some(old) = target::old_key(of, target, id)
             && self.read(Space::Readers, &old)?.is_some()
         {

@@ -54,7 +54,7 @@ impl Transaction {
         let (mut sharing, mut spanning) = (EntriesByPrefix::new(), EntriesByPrefix::new());
         for (index, key) in std::mem::take(&mut self.graph.changed_entries) {
             for (n, (begin, left_out)) in index.around(&key).into_iter().enumerate() {
-                let prefix = target::readers_of(self.deployment.generation, &begin);
+                let prefix = target::readers_of(self.deployment.reader_generation(), &begin);
                 let stretches = if n == 0 { &mut spanning } else { &mut sharing };
                 let entries = stretches.entry(prefix).or_default();
                 entries.insert(key[left_out..].to_vec());
@@ -64,7 +64,8 @@ impl Transaction {
             spanning.clear();
         }
         for (prefix, entries) in spanning {
-            for reader in self.spanning_readers(&prefix, &entries)? {
+            let found = self.spanning_readers(&prefix, &entries)?;
+            for reader in self.maintained(found) {
                 self.mark(reader)?;
             }
         }
@@ -77,7 +78,7 @@ impl Transaction {
                 }
                 true
             })?;
-            for reader in found {
+            for reader in self.maintained(found) {
                 self.mark(reader)?;
             }
         }

@@ -64,7 +64,7 @@ pub(crate) fn row_of_entry(declared: &Derived, suffix: &[u8]) -> Option<String> 
 impl Transaction {
     /// Turns an outcome into an error if its value cannot be indexed.
     pub(crate) fn indexable(&self, id: &CellId, declared: &Derived, outcome: Outcome) -> Outcome {
-        let of = self.deployment.generation;
+        let of = self.deployment.generation_of(id.name());
         match &declared.index {
             Some(index) if !outcome.failed => match entry_key(of, id, index, &outcome) {
                 Ok(_) => outcome,
@@ -87,7 +87,7 @@ impl Transaction {
         };
         let key = |outcome: Option<&Outcome>| {
             let value = outcome.filter(|outcome| !outcome.failed)?;
-            entry_key(deployment.generation, id, index, value).ok()
+            entry_key(deployment.generation_of(id.name()), id, index, value).ok()
         };
         let (before, after) = (key(old), key(new));
         if before == after {

@@ -182,3 +182,69 @@ fn fingerprints_match_those_in_stored_receipts() {
         "38f27c514b2d82d0f86d39631fbf2480"
     );
 }
+
+#[test]
+fn a_short_retention_expires_only_its_own_mutation() {
+    let mut view = MemoryView::default();
+    let mut patch = PatchBuilder::new();
+    patch.put(
+        Space::Meta,
+        meta::FEATURE_LEVEL,
+        4_u64.to_be_bytes().to_vec(),
+    );
+    let (start, short, long) = (100_000, 1_000, 10_000);
+    let keys = [timed(start, 1), timed(start + 5, 2)];
+    for key in &keys {
+        let receipt = Receipt {
+            revision: Revision(1),
+            mutation: "ping".into(),
+            fingerprint: Fingerprint::of("ping", "{}").unwrap(),
+            ended: Ended::ResultNotKept,
+            created_ms: start,
+            until_ms: until_ms(key, start, short),
+        };
+        record(&mut patch, &scope(), key, &receipt);
+    }
+    view.apply(&patch.seal());
+    let trim = |view: &mut MemoryView, now| {
+        view.apply(&trim_within(view, now, 10, long).unwrap().patch.seal());
+        view.entries()
+            .filter(|(space, ..)| *space != Space::Meta)
+            .count()
+            / 2
+    };
+    assert_eq!(
+        trim(&mut view, start + short),
+        2,
+        "a receipt and the watermark"
+    );
+    assert_eq!(trim(&mut view, start + short + 5), 1);
+    let expired = |view: &MemoryView, name, now, declared| {
+        let refusal = judge_retention(view, (&scope().partition, name), &keys[1], now, declared);
+        refusal
+            .unwrap()
+            .is_some_and(|problem| problem.code == code::KEY_EXPIRED)
+    };
+    let later = start + long / 2;
+    assert!(expired(&view, "ping", later, Some(short)));
+    assert!(
+        expired(&view, "ping", start, Some(short)),
+        "the clock went back"
+    );
+    assert!(
+        expired(&view, "ping", later, None),
+        "the retention was removed"
+    );
+    assert!(
+        expired(&view, "other", later, Some(short)),
+        "it never ran, but is too old"
+    );
+    assert!(!expired(&view, "add", later, None));
+    assert_eq!(kept_checked(&view, &keys[1], "{}", start + 500), "new");
+    // The group's watermark takes over.
+    assert_eq!(trim(&mut view, start + long + 5), 0);
+    assert_eq!(
+        kept_checked(&view, &keys[1], "{}", start),
+        "410 key-expired"
+    );
+}

@@ -71,10 +71,11 @@ impl Receiver {
                 return answer(write, &SnapshotResponse::Failed(why)).await;
             }
         };
+        let stored_bytes = verified.stored_bytes();
         match self.install(start.vote, verified, one, write).await? {
             Ok(vote) => {
                 let took = self.env.clock.mono() - begun;
-                self.env.probe.image_received(total_bytes, took);
+                self.env.probe.image_received(stored_bytes, took);
                 answer(write, &SnapshotResponse::Done(vote)).await
             }
             Err(why) => {

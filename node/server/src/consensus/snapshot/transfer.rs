@@ -183,7 +183,11 @@ pub(crate) async fn send(
     links.forget_acknowledged(member);
     info!(to = %member, address, total_bytes, "sending a snapshot");
     let (mut read, mut write) = tokio::io::split(stream);
-    let start = encode(&SnapshotStart { vote, total_bytes });
+    // The receiver compares this with its free space.
+    let start = encode(&SnapshotStart {
+        vote,
+        total_bytes: view.encoded_bytes(),
+    });
     let frames = read_snapshot(links.env(), view);
     let taken = Semaphore::new(WINDOW);
     let env = links.env();

@@ -3,15 +3,23 @@
 //! It tells whether a read set is still valid at a later entry without reading the data again. Its
 //! size is bounded in bytes, and questions about evicted entries get the result `Unknown`.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use flower_api::Revision;
-use flower_engine::{Entry, ReadSet, Space};
+use flower_engine::{
+    Entry, ReadSet, Space,
+    partition::{metadata_owner, owner_of},
+};
 use parking_lot::Mutex;
 
 /// Estimated overhead of one key or entry, in bytes.
 const KEY_BYTES: u64 = 48;
+/// Changed partitions are no longer tracked once this many have not been taken.
+const MAX_CHANGED: usize = 50_000;
 
 /// Keys written by one entry.
 #[derive(Debug, Clone)]
@@ -76,6 +84,8 @@ pub struct Ring {
     /// Its revision, or an earlier one.
     revision: Revision,
     entries: VecDeque<Written>,
+    /// The last entry that changed each partition's metadata or jobs, if that is tracked.
+    changed: Option<BTreeMap<Box<[u8]>, u64>>,
 }
 
 impl Ring {
@@ -88,6 +98,7 @@ impl Ring {
             last: at,
             revision: Revision(0),
             entries: VecDeque::new(),
+            changed: None,
         }
     }
 
@@ -98,9 +109,43 @@ impl Ring {
         if written.keys.is_empty() {
             return;
         }
+        if let Some(changed) = &mut self.changed {
+            for name in written
+                .keys
+                .iter()
+                .filter_map(|(space, key)| changed_partition(*space, key))
+            {
+                match changed.get_mut(name) {
+                    Some(index) => *index = written.index,
+                    None => changed.extend([(name.into(), written.index)]),
+                }
+            }
+            self.changed.take_if(|changed| changed.len() > MAX_CHANGED);
+        }
         self.bytes += written.bytes;
         self.entries.push_back(written);
         self.trim();
+    }
+
+    /// The partitions whose metadata or jobs have changed since the last call; `None` if any of them
+    /// may have. The caller reads them from a state that has applied at least `applied`.
+    pub(crate) fn take_changed(&mut self, applied: u64) -> Option<Vec<Box<[u8]>>> {
+        let Some(changed) = &mut self.changed else {
+            // Tracking must not miss an entry that is recorded but not applied yet.
+            let pending = self.since(applied)?;
+            let names = pending.iter().flat_map(|entry| {
+                let names = entry
+                    .keys
+                    .iter()
+                    .filter_map(|(space, key)| changed_partition(*space, key));
+                names.map(|name| (name.into(), entry.index))
+            });
+            self.changed = Some(names.collect());
+            return None;
+        };
+        let names = changed.keys().cloned().collect();
+        changed.retain(|_, index| *index > applied);
+        Some(names)
     }
 
     /// Changes the size limit, dropping the oldest entries as needed.
@@ -169,6 +214,16 @@ impl Ring {
         }
         let from = self.entries.partition_point(|w| w.index <= after);
         Some(self.entries.range(from..).cloned().collect())
+    }
+}
+
+fn changed_partition(space: Space, key: &[u8]) -> Option<&[u8]> {
+    match space {
+        Space::Index => {
+            let (name, key) = owner_of(space, key)?;
+            key.starts_with(b"__").then_some(name.as_bytes())
+        }
+        _ => metadata_owner(space, key),
     }
 }
 

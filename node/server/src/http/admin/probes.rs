@@ -48,12 +48,7 @@ pub(super) async fn metrics(State(front): State<Front>) -> Response {
                 commit_lead_ms: group::clock::commit_lead_ms(&node.group, &*view),
             };
             drop(view);
-            if let Err(error) =
-                group::jobs::add_partition_jobs(&node.group, &mut observed.jobs).await
-            {
-                return text(StatusCode::INTERNAL_SERVER_ERROR, error.to_string());
-            }
-            let tenants = match node.cluster.tenants().await {
+            let tenants = match node.cluster.tenants(&mut observed.jobs).await {
                 Ok(tenants) => tenants,
                 Err(problem) => return text(StatusCode::INTERNAL_SERVER_ERROR, problem.detail),
             };

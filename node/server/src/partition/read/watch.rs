@@ -4,8 +4,10 @@
 //! `hub` wakes it after an invalidation and decides the contents of its updates. Each distinct
 //! query is evaluated once for all watches. `http::watch` has the routes.
 
+mod diff;
 mod frame;
 mod outbox;
+mod patches;
 mod quotas;
 mod session;
 
@@ -13,7 +15,7 @@ use std::{
     collections::BTreeMap,
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -21,7 +23,7 @@ use std::{
 use flower_api::{
     Revision,
     access::Caller,
-    limits::MIB,
+    limits::{KIB, MIB},
     watch::WatchId,
     wire::{Problem, code},
 };
@@ -46,11 +48,14 @@ use super::{
 pub use crate::metrics::WatchStats;
 use outbox::Outbox;
 pub use outbox::Stream;
+use patches::Patches;
 use quotas::{Claim, Quotas};
 use session::Session;
 
-/// Memory for the ids, arguments and overhead of all watched queries.
+/// Memory for the ids, arguments and overhead of all watched queries, if more than their share.
 const NAMES_BYTES: u64 = 16 * MIB;
+/// That share, for each watch that the limit allows.
+const NAMES_BYTES_PER_WATCH: u64 = 4 * KIB;
 /// How often the hub checks for failed queries to retry.
 const TICK: Duration = Duration::from_secs(1);
 /// How long a stalled client may hold update memory while others wait for it.
@@ -72,6 +77,11 @@ struct Inner {
     anonymous_admission: Mutex<Admission>,
     slots: Quotas,
     proxied_slots: Quotas,
+    /// Open watches that other groups serve.
+    proxied: AtomicU64,
+    /// Notified when a lower limit ends all watches that other groups serve.
+    proxied_ended: Notify,
+    patches: Patches,
     names: Quotas,
     /// Each watch's slot, and the bytes of its queries' names and arguments.
     claims: Mutex<BTreeMap<Number, (Claim, Claim)>>,
@@ -82,8 +92,18 @@ struct Inner {
     closing: CancellationToken,
     outboxes: Mutex<BTreeMap<Number, (Owner, Outbox)>>,
     steps: AtomicU64,
+    numbered: AtomicU32,
     /// Wakes the task that follows applied entries, which sleeps while there are no watches.
     opened: Notify,
+}
+
+/// Counts as a proxied watch until it is dropped.
+struct ProxiedSlot(Watches);
+
+impl Drop for ProxiedSlot {
+    fn drop(&mut self) {
+        self.0.0.proxied.fetch_sub(1, Ordering::Relaxed);
+    }
 }
 
 /// Checks that the client is still authorized. Called repeatedly during a watch.
@@ -108,7 +128,7 @@ pub fn bounds(limits: &WatchLimits) -> Bounds {
     Bounds {
         watches: most(limits.watches),
         queries: most(limits.queries),
-        bytes: NAMES_BYTES,
+        bytes: NAMES_BYTES.max(limits.watches * NAMES_BYTES_PER_WATCH),
     }
 }
 
@@ -126,7 +146,10 @@ impl Watches {
             anonymous_admission: Mutex::new(Admission::new(limits.opens * 7 / 8)),
             slots: Quotas::new(limits.watches),
             proxied_slots: Quotas::new(limits.watches),
-            names: Quotas::new(NAMES_BYTES),
+            proxied: AtomicU64::new(0),
+            proxied_ended: Notify::new(),
+            patches: Patches::new(limits.step),
+            names: Quotas::new(bounds(&limits).bytes),
             claims: Mutex::default(),
             memory: Arc::new(Semaphore::new(memory_kib as usize)),
             memory_kib,
@@ -134,6 +157,7 @@ impl Watches {
             closing: CancellationToken::new(),
             outboxes: Mutex::default(),
             steps: AtomicU64::new(0),
+            numbered: AtomicU32::new(0),
             opened: Notify::new(),
         }));
         let follower = watches.clone();
@@ -183,16 +207,66 @@ impl Watches {
         self.admit()
     }
 
-    /// Claims a slot for a stream that another group serves, of which `free` were left.
+    /// The current limit on open watches.
+    pub(crate) fn limit(&self) -> u64 {
+        self.0.slots.limit()
+    }
+
+    /// Applies a watch limit and an opening rate from the memory plan. Watches above the limit
+    /// move to other nodes.
+    pub(crate) fn resize(&self, limits: WatchLimits) {
+        let inner = &self.0;
+        inner.slots.set_limit(limits.watches);
+        inner.proxied_slots.set_limit(limits.watches);
+        inner.names.set_limit(bounds(&limits).bytes);
+        inner.queries.registry().hub.set_bounds(bounds(&limits));
+        *inner.admission.lock() = Admission::new(limits.opens);
+        *inner.anonymous_admission.lock() = Admission::new(limits.opens * 7 / 8);
+        let outboxes = inner.outboxes.lock();
+        let proxied = inner.proxied.load(Ordering::Relaxed);
+        if proxied > inner.limits.watches && outboxes.len() as u64 + 2 * proxied > limits.watches {
+            inner.proxied_ended.notify_waiters();
+        }
+        let excess = outboxes.values().skip(limits.watches as usize);
+        excess.for_each(|(_, outbox)| outbox.evict());
+    }
+
+    /// The slots that are closed to this node's `own` watches, or else to proxied ones, which take two.
+    /// Both kinds share the limit, but each can always have the configured number.
+    fn used(&self, own: u64, is_own: bool) -> Result<u64, Box<Problem>> {
+        let (proxied, limit) = (self.0.proxied.load(Ordering::Relaxed), self.limit());
+        let guaranteed = self
+            .0
+            .limits
+            .watches
+            .saturating_sub(if is_own { own } else { proxied });
+        match (own + 2 * proxied).min(limit.saturating_sub(guaranteed)) {
+            used if used < limit => Ok(used),
+            _ => Err(refused(&Refused::Watches(limit as usize)).into()),
+        }
+    }
+
+    /// The slots that are closed to proxied watches. Fails if none is left.
+    pub(crate) fn proxied_used(&self) -> Result<u64, Box<Problem>> {
+        let own = self.0.queries.registry().hub.watches() as u64;
+        self.used(own, false)
+    }
+
+    /// Claims a slot for a watch that another group serves. The future holds the slot, and resolves
+    /// when the watch must end.
     pub(crate) fn claim_proxied(
         &self,
         partition: &Partition,
         caller: &Caller,
-        free: u64,
-    ) -> Result<Claim, Box<Problem>> {
+    ) -> Result<impl Future<Output = ()> + use<>, Box<Problem>> {
         let mut claim = self.0.proxied_slots.claim(partition, caller);
-        claim.grow(1, self.0.limits.watches.saturating_sub(free))?;
-        Ok(claim)
+        claim.grow(1, self.proxied_used()?)?;
+        self.0.proxied.fetch_add(1, Ordering::Relaxed);
+        let slot = ProxiedSlot(self.clone());
+        Ok(async move {
+            slot.0.0.proxied_ended.notified().await;
+            drop((slot, claim));
+        })
     }
 
     /// Whether this node is closing its watches.
@@ -217,7 +291,7 @@ impl Watches {
     /// # Errors
     /// `too-large`, `overloaded` or `malformed` if the hub rejects it; `not-ready` during shutdown.
     pub fn open(&self, wanted: Wanted) -> Result<(WatchId, Stream), Box<Problem>> {
-        self.open_in((Partition::ROOT, Caller::Service), wanted)
+        self.open_in((Partition::ROOT, Caller::Service), wanted, false)
     }
 
     /// The caller that opened a watch on this partition.
@@ -232,10 +306,12 @@ impl Watches {
         self.0.closing.cancelled().await;
     }
 
+    /// Opens a watch, which gets changes to large results as patches if `patches` is set.
     pub(crate) fn open_in(
         &self,
         (partition, caller): Owner,
         wanted: Wanted,
+        patches: bool,
     ) -> Result<(WatchId, Stream), Box<Problem>> {
         let inner = &self.0;
         if self.is_closing() {
@@ -251,7 +327,7 @@ impl Watches {
             let mut registry = inner.queries.registry();
             let mut slot = inner.slots.claim(&partition, &caller);
             let mut names = inner.names.claim(&partition, &caller);
-            slot.grow(1, registry.hub.watches() as u64)?;
+            slot.grow(1, self.used(registry.hub.watches() as u64, true)?)?;
             names.grow(bytes_of(&wanted.asks), registry.hub.bytes())?;
             let opened = registry.hub.open(id.number, &wanted.asks, wanted.from);
             opened.map_err(|why| Box::new(refused(&why)))?;
@@ -266,7 +342,7 @@ impl Watches {
             .lock()
             .insert(id.number, ((partition.clone(), caller), outbox.clone()));
         let session = Session::new(self.clone(), partition, id, invalidated, outbox, wanted);
-        inner.env.tasks.spawn_brief("watch", session.run());
+        inner.env.tasks.spawn_brief("watch", session.run(patches));
         Ok((id, stream))
     }
 
@@ -340,10 +416,13 @@ impl Watches {
         }
     }
 
+    /// A watch number: a counter and 96 random bits. Watches are woken in this order, which keeps
+    /// those of one connection together.
     fn draw(&self) -> u128 {
         let mut number = [0; 16];
-        self.0.rng.lock().fill_bytes(&mut number);
-        u128::from_be_bytes(number)
+        self.0.rng.lock().fill_bytes(&mut number[4..]);
+        let count = self.0.numbered.fetch_add(1, Ordering::Relaxed);
+        u128::from(count) << 96 | u128::from_be_bytes(number)
     }
 
     /// A client's reconnection delay at shutdown.

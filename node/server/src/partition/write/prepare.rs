@@ -108,14 +108,21 @@ fn evaluate(
         }
         Command::Mark(wanted) => mark(&*view, wanted),
         Command::Import(step) => import::step(isolates, view.clone(), step, drawn, deadline),
-        Command::Trim { cutoff_ms, limit } => trim(&*view, *cutoff_ms, *limit, drawn.wall_ms),
+        Command::Trim { cutoff_ms, limit } => {
+            trim(&*view, (*cutoff_ms, retention_ms), *limit, drawn.wall_ms)
+        }
     };
     Ok((features::gate(&*view, work, alone?)?, None))
 }
 
 /// Deletes expired receipts and the leftovers of earlier deployments.
-fn trim(view: &dyn View, cutoff_ms: u64, limit: usize, now_ms: u64) -> Result<Prepared, ViewError> {
-    let mut trim = receipt::trim(view, cutoff_ms, limit)?;
+fn trim(
+    view: &dyn View,
+    (cutoff_ms, retention_ms): (u64, u64),
+    limit: usize,
+    now_ms: u64,
+) -> Result<Prepared, ViewError> {
+    let mut trim = receipt::trim_within(view, cutoff_ms, limit, retention_ms)?;
     if let Some(leftovers) = deploy::sweep(view, limit)? {
         trim.patch.add(PatchBuilder::from(&leftovers));
         // More may remain, so run again soon.
@@ -279,7 +286,7 @@ mod tests {
         }
         view.apply(&leftovers.seal());
         for left in [1, 0] {
-            let Prepared::Commit { patch, reply } = trim(&view, 0, 2, 77).unwrap() else {
+            let Prepared::Commit { patch, reply } = trim(&view, (0, 0), 2, 77).unwrap() else {
                 panic!("a patch")
             };
             view.apply(&patch);
@@ -291,7 +298,7 @@ mod tests {
             let entries = view.entries().filter(|(s, ..)| *s == Space::Index);
             assert_eq!(entries.count(), left);
         }
-        let Prepared::Commit { reply, .. } = trim(&view, 0, 2, 78).unwrap() else {
+        let Prepared::Commit { reply, .. } = trim(&view, (0, 0), 2, 78).unwrap() else {
             panic!("a patch")
         };
         assert!(matches!(

@@ -44,9 +44,10 @@ impl Verified {
         let receiving = &mut self.receiving;
         let mut totals = receiving.totals;
         let writes = last_writes(record.payload.patches());
+        let wanted = receiving.wanted;
         let txn = receiving.transaction().map_err(failed)?;
         for run in writes.chunk_by(|a, b| a.space == b.space) {
-            write_run(txn, run, &mut totals, &mut |_, _| ()).map_err(failed)?;
+            write_run(txn, wanted, run, &mut totals, &mut |_, _| ()).map_err(failed)?;
         }
         receiving.totals = totals;
         if let Some(header) = &mut receiving.header {
@@ -70,6 +71,11 @@ impl Verified {
     /// The last revision.
     pub fn revision(&self) -> Revision {
         Revision(self.receiving.header.as_ref().map_or(0, |h| h.revision))
+    }
+
+    /// The bytes of all keys and values.
+    pub fn stored_bytes(&self) -> u64 {
+        self.receiving.totals.stored_bytes()
     }
 
     /// The state checksum, computed from the records written.

@@ -4,6 +4,7 @@
 mod imports;
 mod pages;
 mod schema;
+mod versions;
 
 use std::collections::BTreeMap;
 

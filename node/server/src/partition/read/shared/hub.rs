@@ -149,6 +149,11 @@ impl Hub {
         }
     }
 
+    /// Changes the limits for later watches and queries.
+    pub(crate) fn set_bounds(&mut self, bounds: Bounds) {
+        self.bounds = bounds;
+    }
+
     /// The index through which writes have been processed.
     pub fn marked(&self) -> u64 {
         self.marked

@@ -1,6 +1,8 @@
 //! Encodes the frames of a watch's event stream. Results are never parsed again, and large ones are
 //! not copied.
 
+use std::{collections::BTreeMap, fmt::Write, sync::Arc};
+
 use bytes::Bytes;
 use flower_api::{
     Revision,
@@ -9,6 +11,7 @@ use flower_api::{
 };
 use serde::Serialize;
 
+use super::patches::Patch;
 use crate::partition::read::shared::hub::ChangedResult;
 
 /// Smaller results are copied into their frame, because separate buffers have overhead too.
@@ -87,9 +90,16 @@ impl Frame {
         self.event(frame::RELOAD, None, &reload)
     }
 
-    /// Appends an update, errors first. All its changes are valid at `to`.
+    /// Appends an update, errors first. All its changes are valid at `to`. A patch under a query's
+    /// id replaces its result.
     #[must_use]
-    pub fn step(mut self, from: Revision, to: Revision, changes: &[ChangedResult]) -> Self {
+    pub fn step(
+        mut self,
+        from: Revision,
+        to: Revision,
+        changes: &[ChangedResult],
+        patches: &BTreeMap<Arc<str>, Patch>,
+    ) -> Self {
         let mut values = Vec::with_capacity(changes.len());
         for change in changes {
             match &change.outcome.result {
@@ -106,17 +116,27 @@ impl Frame {
                 }
             }
         }
-        let head = format!(
+        self.text.reserve(256);
+        let _ = write!(
+            self.text,
             "id: {to}\nevent: {}\ndata: {{\"from\":{from},\"to\":{to},\"changes\":[",
             frame::STEP
         );
-        self.text.push_str(&head);
         for (i, (change, json)) in values.into_iter().enumerate() {
             let comma = if i > 0 { "," } else { "" };
             let (q, etag) = (quoted(&change.id), quoted(&change.outcome.etag.to_string()));
-            let head = format!("{comma}{{\"q\":{q},\"etag\":{etag},\"value\":");
-            self.text.push_str(&head);
-            self.result(json);
+            let _ = write!(self.text, "{comma}{{\"q\":{q},\"etag\":{etag},");
+            match patches.get(&change.id) {
+                Some(Patch { base, operations }) => {
+                    let base = quoted(&base.to_string());
+                    let _ = write!(self.text, "\"base\":{base},\"patch\":");
+                    self.result(operations);
+                }
+                None => {
+                    self.text.push_str("\"value\":");
+                    self.result(json);
+                }
+            }
             self.text.push('}');
         }
         self.text.push_str("]}\n\n");
@@ -197,9 +217,12 @@ mod tests {
             change("large", Ok(large.clone())),
             change("z", Ok("null".into())),
         ];
-        let frame = Frame::default()
-            .reload("hash")
-            .step(Revision(3), Revision(7), &changes);
+        let frame = Frame::default().reload("hash").step(
+            Revision(3),
+            Revision(7),
+            &changes,
+            &BTreeMap::new(),
+        );
         assert!(frame.clone().into_pieces().len() > 2);
         let text = text(frame);
         let frames: Vec<&str> = text.split_terminator("\n\n").collect();

@@ -34,23 +34,22 @@ pub struct Stream(Arc<Shared>);
 struct Shared {
     clock: Arc<dyn Clock>,
     inner: Mutex<Inner>,
-    /// Notified when a chunk is consumed or the connection closes.
+    /// Notified when a chunk is consumed.
     taken: Notify,
-    /// Notified when a frame is queued.
-    filled: Notify,
+    /// Notified when the connection closes, or the watch is aborted or evicted.
+    ended: Notify,
 }
 
 #[derive(Default)]
 struct Inner {
     frames: VecDeque<Waiting>,
-    /// Chunks consumed.
-    count: u64,
     /// The time since which queued data has not been consumed.
     since: Option<Mono>,
     /// The revision of the last frame that had one.
     sent: Revision,
     ending: Ending,
     dropped: bool,
+    evicted: bool,
     reader: Option<Waker>,
 }
 
@@ -75,7 +74,7 @@ pub fn outbox(clock: Arc<dyn Clock>) -> (Outbox, Stream) {
         clock,
         inner: Mutex::default(),
         taken: Notify::new(),
-        filled: Notify::new(),
+        ended: Notify::new(),
     });
     (Outbox(shared.clone()), Stream(shared))
 }
@@ -90,8 +89,6 @@ impl Outbox {
         let pieces = frame.into_pieces().into();
         inner.frames.push_back(Waiting { pieces, permit });
         inner.wake();
-        drop(inner);
-        self.0.filled.notify_one();
     }
 
     /// Queues a frame only if the buffer is empty.
@@ -119,14 +116,27 @@ impl Outbox {
 
     /// Resolves when the connection is gone.
     pub async fn dropped(&self) {
+        self.until(|inner| inner.dropped).await;
+    }
+
+    /// Resolves after [`Self::evict`].
+    pub async fn evicted(&self) {
+        self.until(|inner| inner.evicted).await;
+    }
+
+    /// Asks the watch to move to another node.
+    pub fn evict(&self) {
+        self.0.inner.lock().evicted = true;
+        self.0.ended.notify_waiters();
+    }
+
+    async fn until(&self, holds: fn(&Inner) -> bool) {
         loop {
-            let taken = self.0.taken.notified();
-            tokio::pin!(taken);
-            taken.as_mut().enable();
-            if self.0.inner.lock().dropped {
+            let ended = self.0.ended.notified();
+            if holds(&self.0.inner.lock()) {
                 return;
             }
-            taken.await;
+            ended.await;
         }
     }
 
@@ -139,36 +149,19 @@ impl Outbox {
 
     /// Resolves when the stream is aborted.
     pub async fn is_cut(&self) {
-        loop {
-            let taken = self.0.taken.notified();
-            if self.0.inner.lock().ending == Ending::Cut {
-                return;
-            }
-            taken.await;
-        }
+        self.until(|inner| inner.ending == Ending::Cut).await;
     }
 
     /// Resolves when the client has consumed no queued data for `limit`.
     pub async fn stalled(&self, env: &Env, limit: Duration) {
         loop {
-            let before = loop {
-                let filled = self.0.filled.notified();
-                if let Some(count) = self.waiting() {
-                    break count;
-                }
-                filled.await;
-            };
-            env.sleep(limit).await;
-            if self.waiting() == Some(before) {
+            let (since, now) = (self.0.inner.lock().since, env.clock.mono());
+            let end = since.unwrap_or(now) + limit;
+            if end <= now {
                 return;
             }
+            env.clock.sleep_until(end).await;
         }
-    }
-
-    /// The number of chunks consumed so far, if data is queued.
-    fn waiting(&self) -> Option<u64> {
-        let inner = self.0.inner.lock();
-        (!inner.frames.is_empty()).then_some(inner.count)
     }
 
     /// Ends the stream after the queued frames.
@@ -181,6 +174,7 @@ impl Outbox {
         self.end(Ending::Cut);
         self.0.inner.lock().frames.clear();
         self.0.taken.notify_waiters();
+        self.0.ended.notify_waiters();
     }
 
     fn end(&self, how: Ending) {
@@ -211,7 +205,6 @@ impl Inner {
         if frame.pieces.is_empty() {
             self.frames.pop_front();
         }
-        self.count += 1;
         self.since = (!self.frames.is_empty()).then_some(now);
         Some(piece)
     }
@@ -250,6 +243,7 @@ impl Drop for Stream {
         inner.frames.clear();
         drop(inner);
         self.0.taken.notify_waiters();
+        self.0.ended.notify_waiters();
     }
 }
 

@@ -1,7 +1,13 @@
 //! Divides a limited resource, such as watch slots, among groups of end users. A group may grow
 //! only while it leaves a fraction of its size free, so it never takes all of the resource.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
 
 use flower_api::{
     access::Caller,
@@ -26,7 +32,7 @@ enum Group {
 
 /// The amounts that groups hold of one resource.
 pub(crate) struct Quotas {
-    limit: u64,
+    limit: Arc<AtomicU64>,
     held: Arc<Mutex<BTreeMap<Group, u64>>>,
 }
 
@@ -34,14 +40,22 @@ pub(crate) struct Quotas {
 pub(crate) struct Claim {
     held: Arc<Mutex<BTreeMap<Group, u64>>>,
     groups: Vec<Group>,
-    limit: u64,
+    limit: Arc<AtomicU64>,
     amount: u64,
 }
 
 impl Quotas {
     pub fn new(limit: u64) -> Self {
-        let held = Arc::default();
+        let (limit, held) = (Arc::new(AtomicU64::new(limit)), Arc::default());
         Self { limit, held }
+    }
+
+    pub fn limit(&self) -> u64 {
+        self.limit.load(Relaxed)
+    }
+
+    pub fn set_limit(&self, limit: u64) {
+        self.limit.store(limit, Relaxed);
     }
 
     /// An empty claim. Those of callers other than end users are never refused.
@@ -54,7 +68,7 @@ impl Quotas {
                 Caller::Anonymous => vec![Group::Visitors(name()), Group::AllVisitors],
                 Caller::User(_) | Caller::AnyUser => vec![Group::Users(name())],
             },
-            limit: self.limit,
+            limit: self.limit.clone(),
             amount: 0,
         }
     }
@@ -63,14 +77,15 @@ impl Quotas {
 impl Claim {
     /// Adds `amount`, given that all callers together hold `used`.
     pub fn grow(&mut self, amount: u64, used: u64) -> Result<(), Box<Problem>> {
-        let left = self.limit.saturating_sub(used + amount);
+        let limit = self.limit.load(Relaxed);
+        let left = limit.saturating_sub(used + amount);
         let held = self.held.lock();
         let fits = |group: &Group| {
             let ratio = match group {
                 Group::AllVisitors => ANONYMOUS_RATIO,
                 _ => PARTITION_RATIO,
             };
-            left >= self.limit / RESERVED_PART && held.get(group).is_none_or(|n| *n <= ratio * left)
+            left >= limit / RESERVED_PART && held.get(group).is_none_or(|n| *n <= ratio * left)
         };
         if amount > 0 && !self.groups.iter().all(fits) {
             let detail = "these callers have used their share of this node's watches; retry shortly \
@@ -114,7 +129,7 @@ mod tests {
     /// Takes slots until one is refused, and returns their number.
     fn fill(quotas: &Quotas, all: &mut Vec<Claim>, partition: &str, caller: &Caller) -> usize {
         let before = all.len();
-        while (all.len() as u64) < quotas.limit {
+        while (all.len() as u64) < quotas.limit() {
             let mut claim = quotas.claim(&Partition::new(partition).unwrap(), caller);
             if claim.grow(1, all.len() as u64).is_err() {
                 break;

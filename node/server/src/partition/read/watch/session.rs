@@ -15,14 +15,18 @@ use flower_api::{
 };
 use flower_engine::partition::Partition;
 use flower_store::StateView;
+use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
-use super::{Allowed, STUCK, Wanted, Watches, frame::Frame, outbox::Outbox};
+use super::{Allowed, STUCK, Wanted, Watches, frame::Frame, outbox::Outbox, patches};
 use crate::{
     env::Mono,
     partition::read::{
         query::index,
-        shared::key::{Etag, Key, Outcome},
+        shared::{
+            hub::ChangedResult,
+            key::{Etag, Key, Outcome},
+        },
     },
 };
 
@@ -78,6 +82,7 @@ pub(super) struct Session {
     allowed: Allowed,
     from: Revision,
     deployment: Option<Arc<str>>,
+    patches: bool,
 }
 
 impl Session {
@@ -98,23 +103,34 @@ impl Session {
             allowed: wanted.allowed,
             from: wanted.from,
             deployment: None,
+            patches: false,
         }
     }
 
     /// Serves the watch until its end.
-    pub(super) async fn run(mut self) {
+    pub(super) async fn run(mut self, patches: bool) {
+        self.patches = patches;
         let (env, outbox) = (self.watches.0.env.clone(), self.outbox.clone());
         let stall = Duration::from_millis(self.watches.0.limits.stall_ms);
         let closing = self.watches.0.closing.clone();
         outbox.put(Frame::opened(self.id.to_string(), self.from), None);
+        let interrupted = async {
+            tokio::select! {
+                biased;
+                () = outbox.dropped() => End::Left,
+                () = closing.cancelled() => End::Moved("this node is shutting down"),
+                () = env.tasks.stopping() => End::Moved("this node is shutting down"),
+                () = outbox.evicted() => End::Moved("this node's memory limit was lowered"),
+                // Other watches need the memory that its update holds.
+                () = outbox.is_cut() => End::Stalled(STUCK, "FLOWER_LIMIT_WATCH_STEP"),
+                () = outbox.stalled(&env, stall) => End::Stalled(stall, "FLOWER_CLIENT_STALL_MS"),
+            }
+        };
+        // Unlike `select!`, the set polls its future only after that has been woken.
+        let mut interrupted = FuturesUnordered::from_iter([interrupted]);
         let end = tokio::select! {
             biased;
-            () = outbox.dropped() => End::Left,
-            () = closing.cancelled() => End::Moved("this node is shutting down"),
-            () = env.tasks.stopping() => End::Moved("this node is shutting down"),
-            // Other watches need the memory that its update holds.
-            () = outbox.is_cut() => End::Stalled(STUCK, "FLOWER_LIMIT_WATCH_STEP"),
-            () = outbox.stalled(&env, stall) => End::Stalled(stall, "FLOWER_CLIENT_STALL_MS"),
+            end = interrupted.select_next_some() => end,
             end = self.serve() => end,
         };
         let retry_ms = self.watches.retry_ms();
@@ -147,6 +163,8 @@ impl Session {
     async fn serve(&mut self) -> End {
         let every = Duration::from_millis(self.watches.0.limits.heartbeat_ms);
         let mut beat = self.watches.now() + every;
+        // Kept across updates, because setting a timer costs as much as a small update.
+        let mut due = self.watches.0.env.clock.sleep_until(beat);
         loop {
             if self.is_invalidated() {
                 match self.step_or_beat(&mut beat, every).await {
@@ -154,14 +172,17 @@ impl Session {
                     Err(end) => return end,
                 }
             }
-            let due = self.watches.0.env.clock.sleep_until(beat);
             tokio::select! {
+                biased;
                 () = self.invalidated.notified() => {}
-                () = due => {
-                    if let Err(end) = self.beat() {
-                        return end;
+                () = &mut due => {
+                    if self.watches.now() >= beat {
+                        if let Err(end) = self.beat() {
+                            return end;
+                        }
+                        beat = self.watches.now() + every;
                     }
-                    beat = self.watches.now() + every;
+                    due = self.watches.0.env.clock.sleep_until(beat);
                 }
             }
         }
@@ -185,6 +206,7 @@ impl Session {
         tokio::pin!(step);
         loop {
             tokio::select! {
+                biased;
                 done = &mut step => {
                     // Only an update that was sent counts as a keepalive.
                     if done? {
@@ -376,10 +398,26 @@ impl Session {
         }
         let permit = permit.and_then(|mut permit| permit.split(kib_of(bytes) as usize));
         let permit = permit.filter(|permit| permit.num_permits() > 0);
+        let large =
+            |change: &&ChangedResult| self.patches && change.outcome.size >= patches::MIN_BYTES;
+        let sent = |change: &ChangedResult| {
+            Some((
+                change.clone(),
+                registry.hub.sent(self.id.number, &change.id)?,
+            ))
+        };
+        let large: Vec<_> = changes.iter().filter(large).filter_map(sent).collect();
         let first = registry.hub.reached(self.id.number).is_none();
         registry.hub.still(self.id.number, at, &same);
         let reached = registry.hub.settle(self.id.number, at, revision, &changed);
         drop(registry);
+        let patch = |(change, (key, base)): (ChangedResult, _)| {
+            Some((
+                change.id,
+                inner.patches.between(&key, base, &change.outcome)?,
+            ))
+        };
+        let patches = large.into_iter().filter_map(patch).collect();
         let revision = revision.max(reached);
         let mut frame = Frame::default();
         let before = self.deployment.replace(deployment.clone());
@@ -392,7 +430,7 @@ impl Session {
             (true, true) => frame.and_same(revision),
             // Start from the last revision sent: the client is not notified of revisions that
             // changed nothing for it.
-            (false, _) => frame.step(self.outbox.sent(), revision, &changes),
+            (false, _) => frame.step(self.outbox.sent(), revision, &changes, &patches),
         };
         Ok(Attempt::Step(frame, permit))
     }

@@ -20,6 +20,11 @@ pub(crate) struct Target {
     pub args: Box<RawValue>,
 }
 
+/// The name of the mutation that these arguments cancel.
+pub(super) fn target(args: &str) -> String {
+    serde_json::from_str::<Target>(args).map_or_else(|_| NAME.to_owned(), |target| target.name)
+}
+
 pub(super) fn outcome() -> CallError {
     let detail = "the call with this key was cancelled before it ran; repeat it with a new key";
     CallError::Fault(Problem::new(409, CANCELLED, "Cancelled", detail))

@@ -39,10 +39,23 @@ pub(super) fn mutate(
         Ok(hash) => hash,
         Err(problem) => return Ok((refuse(problem), None)),
     };
-    let (evaluated, failed_reads) = match call.name == cancel::NAME {
-        true => (Err(cancel::outcome()), None),
-        false => run_handler(isolates, view, call, &hash, drawn, deadline),
+    let cancelled = (call.name == cancel::NAME).then(|| cancel::target(&call.args));
+    let (evaluated, failed_reads) = match cancelled {
+        Some(_) => (Err(cancel::outcome()), None),
+        None => run_handler(isolates, view.clone(), call, &hash, drawn, deadline),
     };
+    // Only a key with a time can be recognized as expired, so other keys keep the full retention.
+    let declared_ms = isolates.retention_ms(&hash, &call.name);
+    let declared_ms = declared_ms.filter(|ms| *ms < retention_ms && key.time_ms().is_some());
+    let mutation = (
+        &*scope.partition,
+        cancelled.as_deref().unwrap_or(&call.name),
+    );
+    if let Some(problem) =
+        receipt::judge_retention(&*view, mutation, key, drawn.wall_ms, declared_ms)?
+    {
+        return Ok((refuse(problem), None));
+    }
     let (mut patch, ended, unkept, reads) = match evaluated {
         Ok(done) => {
             let ended = receipt::keep(&done.result);
@@ -65,7 +78,7 @@ pub(super) fn mutate(
         fingerprint: print,
         ended,
         created_ms: drawn.now_ms,
-        until_ms: receipt::until_ms(key, drawn.now_ms, retention_ms),
+        until_ms: receipt::until_ms(key, drawn.now_ms, declared_ms.unwrap_or(retention_ms)),
     };
     if !is_broken(Break::ReceiptOutsidePatch) {
         receipt::record(&mut patch, scope, key, &receipt);

@@ -18,6 +18,14 @@ impl Hub {
         sent.filter(|sent| **sent != Some(etag)).count()
     }
 
+    /// A watch's query with this id, and the ETag of the result that its client has.
+    pub(crate) fn sent(&self, number: Number, id: &Arc<str>) -> Option<(Key, Option<Etag>)> {
+        let watch = self.watches.get(&number)?;
+        let query = watch.names.get(id)?;
+        let sent = *watch.subscriptions.get(query)?.sent.get(id)?;
+        Some((self.queries.get(query)?.key.clone(), sent))
+    }
+
     /// The outcomes that differ from those last sent to the watch.
     pub fn changes(
         &self,

@@ -1,0 +1,73 @@
+//! Notices an edited derived function whose version is unchanged, so that its old cells are kept.
+
+use std::collections::BTreeMap;
+
+use flower_api::manifest::Manifest;
+use flower_engine::lint;
+use flower_server::config::CallLimits;
+
+/// Each derived value's version, and its function's text when that version was first deployed.
+#[derive(Default)]
+pub(super) struct Versions(BTreeMap<String, (String, String)>);
+
+impl Versions {
+    /// Records a deployed bundle, and returns its warnings.
+    pub fn deployed(
+        &mut self,
+        source: &str,
+        manifest: &Manifest,
+        limits: &CallLimits,
+    ) -> Vec<String> {
+        let (mut first, mut warnings) = (BTreeMap::new(), Vec::new());
+        let texts = match manifest
+            .derived
+            .values()
+            .any(|value| value.version.is_some())
+        {
+            true => lint::derived_texts(source, manifest, &limits.engine()).unwrap_or_default(),
+            false => Vec::new(),
+        };
+        for (name, text) in texts {
+            let Some(version) = manifest
+                .derived
+                .get(&name)
+                .and_then(|one| one.version.clone())
+            else {
+                continue;
+            };
+            let known = self.0.remove(&name).filter(|(old, _)| *old == version);
+            if known.as_ref().is_some_and(|(_, old)| *old != text) {
+                warnings.push(format!(
+                    "warning: the function of derived value {name} has changed, but its version is \
+                     still {version}, so its stored cells keep the old results; change the version \
+                     to recompute them"
+                ));
+            }
+            first.insert(name, known.unwrap_or((version, text)));
+        }
+        self.0 = first;
+        warnings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn warns_until_the_version_changes_or_the_edit_is_undone() {
+        let (mut versions, limits) = (Versions::default(), CallLimits::default());
+        for (result, version, warnings) in [(1, 1, 0), (2, 1, 1), (2, 1, 1), (1, 1, 0), (2, 2, 0)] {
+            let source = format!(
+                "import {{ derived, query, t }} from '@flower/sdk';
+                 derived('d', {{ k: t.int() }}, t.int(), () => {result}, {{ version: {version} }});
+                 export const q = query(() => 0);"
+            );
+            let (manifest, _) = crate::bundle::inspect_bundle(&source, &limits).unwrap();
+            assert_eq!(
+                versions.deployed(&source, &manifest, &limits).len(),
+                warnings
+            );
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! The quotas and job counts of the partitions that this group serves, for the metrics. A scrape
+//! reads only the partitions that have changed since the previous one.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flower_api::{jobs::Summary, partitions::Quota};
+use flower_engine::{
+    View, ViewError,
+    jobs::{self, Declarations},
+    partition::{
+        Partition,
+        catalog::{List, Tenancy},
+        quota,
+    },
+};
+
+use super::{Coordinator, Result};
+use crate::{
+    metrics::{TOP_TENANTS, TenantSample, Tenants},
+    partition::read::query::index,
+};
+
+/// Partitions that a scrape reads before it yields.
+const PAGE: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Roster {
+    quotas: BTreeMap<Partition, Quota>,
+    /// The partitions with a quota.
+    limited: BTreeMap<Partition, Quota>,
+    /// The jobs of each partition that declares any.
+    jobs: BTreeMap<Partition, Box<[Jobs]>>,
+    /// An empty summary for each name.
+    declarations: Vec<Summary>,
+    /// Whether the last update ran to its end.
+    complete: bool,
+}
+
+/// One partition's jobs of one declaration.
+struct Jobs {
+    declaration: usize,
+    pending: u64,
+    failed: u64,
+    next_due_at: Option<u64>,
+}
+
+impl Roster {
+    fn read(
+        &mut self,
+        group: &dyn View,
+        partition: Partition,
+        declarations: &mut Declarations,
+    ) -> std::result::Result<(), ViewError> {
+        self.quotas.remove(&partition);
+        self.limited.remove(&partition);
+        self.jobs.remove(&partition);
+        if !partition
+            .tenancy(group)?
+            .is_some_and(|one| one.state.serves())
+        {
+            return Ok(());
+        }
+        let view = partition.within(group);
+        if let Some(deployment) = declarations.get(&view)? {
+            let summaries = jobs::summaries(&view, deployment, 0)?.into_iter();
+            let jobs: Box<[_]> = summaries.map(|summary| self.counts(summary)).collect();
+            if !jobs.is_empty() {
+                self.jobs.insert(partition.clone(), jobs);
+            }
+        }
+        let quota = quota::of(group, partition.name())?;
+        if !quota.is_unlimited() {
+            self.limited.insert(partition.clone(), quota);
+        }
+        self.quotas.insert(partition.clone(), quota);
+        Ok(())
+    }
+
+    fn counts(&mut self, summary: Summary) -> Jobs {
+        let known = self
+            .declarations
+            .iter()
+            .position(|one| one.name == summary.name);
+        let jobs = Jobs {
+            declaration: known.unwrap_or(self.declarations.len()),
+            pending: summary.pending,
+            failed: summary.failed,
+            next_due_at: summary.next_due_at,
+        };
+        let empty = Summary {
+            pending: 0,
+            failed: 0,
+            next_due_at: None,
+            ..summary
+        };
+        match known {
+            Some(at) => self.declarations[at] = empty,
+            None => self.declarations.push(empty),
+        }
+        jobs
+    }
+
+    /// Adds the jobs of all partitions to `totals`, by name.
+    fn add_jobs(&self, totals: &mut Vec<Summary>, now_ms: u64) {
+        let mut positions = vec![None; self.declarations.len()];
+        for jobs in self.jobs.values().flatten() {
+            let at = *positions[jobs.declaration].get_or_insert_with(|| {
+                let empty = &self.declarations[jobs.declaration];
+                let known = totals.iter().position(|total| total.name == empty.name);
+                known.unwrap_or_else(|| {
+                    totals.push(empty.clone());
+                    totals.len() - 1
+                })
+            });
+            let total = &mut totals[at];
+            total.pending += jobs.pending;
+            total.failed += jobs.failed;
+            let overdue_ms = jobs.next_due_at.map_or(0, |at| now_ms.saturating_sub(at));
+            total.overdue_ms = total.overdue_ms.max(overdue_ms);
+        }
+    }
+}
+
+/// The served partitions with the highest values above 0, the lowest first.
+#[derive(Default)]
+struct Top(Vec<(f64, Partition)>);
+
+impl Top {
+    fn offer(&mut self, roster: &Roster, name: &str, value: f64) {
+        let lowest = self.0.first().filter(|_| self.0.len() == TOP_TENANTS);
+        if value > lowest.map_or(0.0, |(value, _)| *value)
+            && let Ok(partition) = Partition::new(name)
+            && roster.quotas.contains_key(&partition)
+        {
+            let at = self.0.partition_point(|(other, _)| *other < value);
+            self.0.insert(at, (value, partition));
+            self.0.drain(..self.0.len().saturating_sub(TOP_TENANTS));
+        }
+    }
+}
+
+impl Coordinator {
+    async fn update(&self, roster: &mut Roster) -> std::result::Result<(), ViewError> {
+        let consensus = &self.group.consensus;
+        let applied = index(&consensus.view());
+        let changed = consensus.recent().with(|ring| ring.take_changed(applied));
+        // A scrape can be cancelled at any await.
+        let resumes = std::mem::take(&mut roster.complete);
+        let partitions: Vec<Partition> = match changed.filter(|_| resumes) {
+            Some(names) => {
+                let names = names.iter().filter_map(|name| str::from_utf8(name).ok());
+                names
+                    .flat_map(Partition::new)
+                    .filter(|one| !one.is_root())
+                    .collect()
+            }
+            None => {
+                *roster = Roster::default();
+                let all = List::Tenancies.page::<Tenancy>(&*consensus.view(), "", usize::MAX)?;
+                all.into_iter().map(|(partition, _)| partition).collect()
+            }
+        };
+        let mut declarations = Declarations::default();
+        for page in partitions.chunks(PAGE) {
+            let view = consensus.view();
+            for partition in page {
+                roster.read(&*view, partition.clone(), &mut declarations)?;
+            }
+            drop(view);
+            tokio::task::yield_now().await;
+        }
+        roster.complete = true;
+        Ok(())
+    }
+
+    /// This node's figures for the partitions that can appear in the metrics. Also adds the jobs of
+    /// all named partitions to `jobs`.
+    pub(crate) async fn tenants(&self, jobs: &mut Vec<Summary>) -> Result<Tenants> {
+        let (group, meters) = (&self.group, self.group.workers.meters());
+        let mut roster = self.roster.lock().await;
+        group.stored(self.update(&mut roster).await)?;
+        roster.add_jobs(jobs, group.env.clock.wall_ms());
+        let view = group.consensus.view();
+        let sample = |partition: &Partition, quota: Quota| TenantSample {
+            quota,
+            stored_bytes: view.committed_bytes_of(partition),
+            activity: meters.activity_of(partition.name()),
+            name: partition.to_string(),
+        };
+        let (mut largest, mut busiest, mut fullest) = <(Top, [Top; 6], [Top; 3])>::default();
+        for (partition, bytes) in view.committed_sizes() {
+            largest.offer(&roster, partition.name(), bytes as f64);
+        }
+        meters.visit(|name, activity| {
+            for (top, value) in busiest.iter_mut().zip(activity.values()) {
+                top.offer(&roster, name, value);
+            }
+        });
+        for (partition, quota) in &roster.limited {
+            for (top, ratio) in fullest
+                .iter_mut()
+                .zip(sample(partition, *quota).used_ratios())
+            {
+                top.offer(&roster, partition.name(), ratio);
+            }
+        }
+        let tops = busiest.into_iter().chain(fullest).chain([largest]);
+        let named: BTreeSet<_> = tops.flat_map(|top| top.0).map(|(_, one)| one).collect();
+        let root = self.serves(&Partition::ROOT)?.then_some(Partition::ROOT);
+        let quota = |partition| roster.quotas.get(partition).copied().unwrap_or_default();
+        let samples = root.iter().chain(&named).map(|one| sample(one, quota(one)));
+        Ok(Tenants {
+            samples: samples.collect(),
+            refusals: meters.refusals(),
+        })
+    }
+}

@@ -1,0 +1,109 @@
+//! The dense format of `state.redb`, which stores runs of adjacent records as delta-encoded blocks.
+//!
+//! It is local to this file: views, log entries, snapshots and checksums are the same in both
+//! formats. A file takes its format when it gets its first record outside the metadata, and keeps it.
+
+mod block;
+mod delta;
+mod read;
+#[cfg(test)]
+mod tests;
+mod write;
+
+use flower_api::capacity::StorageFormat;
+use flower_engine::{Space, key::meta};
+use redb::{ReadableTable, WriteTransaction};
+
+use crate::{
+    tables::{self, DENSE_FORMAT, OWN, own},
+    view::Totals,
+};
+
+#[cfg(feature = "sim")]
+pub use block::{is_block, sample_block};
+pub(crate) use read::{get, scan};
+pub(crate) use write::Change;
+
+type Bytes = &'static [u8];
+
+/// Whether a dense file stores this space in blocks. Metadata is small and read by every call.
+pub(crate) fn is_packed(space: Space) -> bool {
+    !matches!(space, Space::Meta | Space::Deploy)
+}
+
+/// Whether there is no record whose encoding depends on the format.
+pub(crate) fn is_undecided(totals: &Totals) -> bool {
+    let mut packed = Space::ALL.into_iter().filter(|space| is_packed(*space));
+    packed.all(|space| totals.records_in(space) == 0)
+}
+
+/// The total size of the file's blocks; `None` if it is not dense.
+pub(crate) fn block_bytes(
+    own: &impl ReadableTable<Bytes, Bytes>,
+) -> Result<Option<u64>, redb::Error> {
+    let number = |raw: &[u8]| raw.try_into().map(u64::from_be_bytes);
+    let found = own.get(own::BLOCK_BYTES)?.map(|raw| number(raw.value()));
+    (found.transpose()).map_err(|_| redb::Error::Corrupted("the block total is damaged".into()))
+}
+
+/// Writes to a space that is stored in blocks.
+pub(crate) struct Writer<'a> {
+    txn: &'a WriteTransaction,
+    space: Space,
+    block_bytes: u64,
+}
+
+impl<'a> Writer<'a> {
+    /// `None` if the space is stored plainly. An empty file becomes dense if that is `wanted`, or
+    /// else if the group was created for it.
+    pub fn open(
+        txn: &'a WriteTransaction,
+        space: Space,
+        totals: &Totals,
+        wanted: Option<StorageFormat>,
+    ) -> Result<Option<Self>, redb::Error> {
+        if !is_packed(space) {
+            return Ok(None);
+        }
+        let mut own = txn.open_table(OWN)?;
+        let mut found = block_bytes(&own)?;
+        if found.is_none() && is_undecided(totals) && prefers_dense(txn, wanted)? {
+            own.insert(own::FORMAT, &DENSE_FORMAT.to_be_bytes()[..])?;
+            found = Some(0);
+        }
+        Ok(found.map(|block_bytes| Self {
+            txn,
+            space,
+            block_bytes,
+        }))
+    }
+
+    /// Applies sorted, distinct changes. `replaced` gets each one with the key's previous value.
+    pub fn write(
+        self,
+        changes: &[Change<'_>],
+        replaced: &mut impl FnMut(usize, Option<&[u8]>),
+    ) -> Result<(), redb::Error> {
+        let mut table = self.txn.open_table(tables::of_space(self.space))?;
+        let growth = write::write(&mut table, changes, replaced)?;
+        let bytes = self.block_bytes.saturating_add_signed(growth).to_be_bytes();
+        let mut own = self.txn.open_table(OWN)?;
+        own.insert(own::BLOCK_BYTES, &bytes[..])?;
+        Ok(())
+    }
+}
+
+fn prefers_dense(
+    txn: &WriteTransaction,
+    wanted: Option<StorageFormat>,
+) -> Result<bool, redb::Error> {
+    if let Some(format) = wanted {
+        return Ok(format == StorageFormat::Dense);
+    }
+    let table = txn.open_table(tables::of_space(Space::Meta))?;
+    Ok(table.get(meta::DENSE)?.is_some())
+}
+
+fn damaged() -> redb::Error {
+    redb::Error::Corrupted("a block of records is damaged".into())
+}
