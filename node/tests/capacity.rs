@@ -212,6 +212,10 @@ fn a_node_shrinks_for_a_lower_limit_or_says_what_it_needs() {
     let after = leads(&node);
     assert_eq!(after.footprint.plan.unwrap().limit_bytes, 256 * MIB);
     assert_eq!(after.resources.unwrap().watch_limit, 1_747);
+    lower(512).unwrap();
+    node.report("it grows again", |report| {
+        report.footprint.plan == before.footprint.plan
+    });
     assert_eq!(
         json(&["query", "count", "--url", &node.client()])["result"],
         1_000

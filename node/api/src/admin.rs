@@ -62,6 +62,8 @@ pub mod path {
     pub const TUNE: &str = "/v1/admin/tune";
     /// POST.
     pub const LOWER_MEMORY: &str = "/v1/admin/lower-memory";
+    /// GET: the active bundle's text, as a JSON string.
+    pub const SOURCE: &str = "/v1/admin/source";
     /// GET: what each versioned derived value has read.
     pub const DERIVED_INPUTS: &str = "/v1/admin/derived-inputs";
     /// Summarizes all timers, cron schedules and queues (`GET`).

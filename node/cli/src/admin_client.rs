@@ -86,6 +86,13 @@ impl AdminClient {
         self.exchange(at, request).await?.decoded(at)
     }
 
+    /// The text of the active bundle.
+    pub(crate) async fn source(&self, at: &Endpoint) -> Result<Option<String>, AdminError> {
+        self.exchange(at, AdminRequest::get(path::SOURCE))
+            .await?
+            .decoded(at)
+    }
+
     /// What each versioned derived value has read.
     pub(crate) async fn derived_inputs(&self, at: &Endpoint) -> Result<Inputs, AdminError> {
         let request = AdminRequest::get(path::DERIVED_INPUTS);

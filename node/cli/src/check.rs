@@ -72,7 +72,7 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
     let found = lint::look(&source, &manifest, &limits.engine())
         .map_err(|why| Failure::here(why.to_string()))?;
     let against = match args.deployed {
-        true => Some(differences(&args.at, &manifest).await?),
+        true => Some(differences(&args.at, &source, &manifest).await?),
         false => None,
     };
     let report = Report {
@@ -144,9 +144,14 @@ impl Against {
     }
 }
 
-async fn differences(at: &AdminTarget, manifest: &Manifest) -> Result<Against, Failure> {
+async fn differences(
+    at: &AdminTarget,
+    source: &str,
+    manifest: &Manifest,
+) -> Result<Against, Failure> {
     let (client, at) = at.client()?;
     let running = client.deployment(&at).await?;
+    crate::versions::warn_of_edits(&client, &at, source, manifest).await;
     let (hash, before) = running.map_or((None, Manifest::default()), |running| {
         (Some(running.hash), running.manifest)
     });

@@ -59,6 +59,9 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     for error in looked.iter().flat_map(|(_, found)| bundle::errors(found)) {
         print::complain(format_args!("{}: {error}", app.display()));
     }
+    if let Some((manifest, _)) = &looked {
+        crate::versions::warn_of_edits(&client, &at, &call.source, manifest).await;
+    }
     if args.stage {
         return staging::stage(&(client, at), call.source, output).await;
     }

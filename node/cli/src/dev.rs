@@ -36,7 +36,6 @@ mod cluster;
 mod form;
 mod layout;
 mod reporter;
-mod versions;
 mod watch;
 
 use clock::TestClock;
@@ -237,7 +236,7 @@ struct Dev {
     peer: String,
     url: String,
     limits: flower_server::config::CallLimits,
-    versions: Arc<Mutex<versions::Versions>>,
+    versions: Arc<Mutex<crate::versions::Versions>>,
 }
 
 impl Dev {

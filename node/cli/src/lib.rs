@@ -40,6 +40,7 @@ mod restore;
 mod status;
 mod target;
 mod token;
+mod versions;
 mod watch;
 
 pub use failure::{Failure, exit};

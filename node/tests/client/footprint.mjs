@@ -1,11 +1,13 @@
 // Versioned derived values, short retentions and job metrics on real nodes.
 
 import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
+import { promisify } from "node:util";
 import { connect, uuidv7 } from "../../sdk/client/client.js";
-import { data } from "./dev-cluster.mjs";
+import { binary, data } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 
 const [node] = await cluster(7500, [1], {});
@@ -31,6 +33,15 @@ await test("cells stay until their version changes", async () => {
     assert.equal(/gross will be recomputed: its version changes/.test(report), version === 2, report);
     await node.flower(`deploy ${data}/app.js`);
     assert.deepEqual(await values(), [expected, expected]);
+  }
+});
+
+await test("an edit under the same version is reported", async () => {
+  writeFileSync(`${data}/app.js`, application(2, 6));
+  for (const command of [["check", "--deployed"], ["deploy"]]) {
+    const args = [...command, `${data}/app.js`, `--admin-url=${node.adminUrl}`, `--admin-token=${secret("admin")}`];
+    const { stderr } = await promisify(execFile)(binary, args);
+    assert.match(stderr, /derived value gross has changed, but its version is still 2/);
   }
 });
 

@@ -301,8 +301,16 @@ impl<'a> Planner<'a> {
         if let Some(before) = &self.before {
             self.kept = kept::kept(self.view, before, &self.manifest)?;
             kept::inherit(&mut self.names, before, &self.kept);
-            let keeps = |name| format!("keeps the cells of derived value {name}");
-            self.changes.extend(self.kept.iter().map(keeps));
+            // Other partitions, and later writes, may give a kept value an input that changes.
+            let values = self.manifest.derived.iter();
+            for (name, _) in values.filter(|(name, value)| {
+                value.version.is_some() && before.manifest.derived.contains_key(*name)
+            }) {
+                self.changes.push(match self.kept.contains(name) {
+                    true => format!("keeps derived value {name} wherever its inputs are unchanged"),
+                    false => format!("recomputes derived value {name}"),
+                });
+            }
         }
         self.validate_first_rows()?;
         if self.refused.is_empty() {

@@ -170,6 +170,10 @@ impl Monitor {
         let (policy, running) = (policy.zip(self.plan()))
             .ok_or_else(|| refusal("this node does not follow a memory limit".into()))?;
         if limit > running.limit_bytes {
+            // Corrects an earlier announcement; the next poll resizes.
+            if let Some((lower, _)) = &mut self.sizing.lock().announced {
+                *lower = limit;
+            }
             return Ok(());
         }
         let Some(plan) = sizing::resplit(&running, limit, policy.cache, policy.load) else {
@@ -267,10 +271,11 @@ pub(crate) async fn follow(monitor: &Monitor, host: &Host, policy: Policy) {
         };
         let cpus = cpu_limit(host);
         monitor.sizing.lock().target_workers = policy.workload(limit, cpus).workers;
-        if let Some(lower) = monitor.announced(limit) {
+        let announced = monitor.announced(limit);
+        if let Some(lower) = announced {
             monitor.evict_file_cache(lower).await;
-            continue;
         }
+        let limit = announced.unwrap_or(limit);
         if limit == running.limit_bytes || rejected == Some(limit) {
             continue;
         }

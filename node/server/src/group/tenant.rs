@@ -67,6 +67,15 @@ impl<'a> Tenant<'a> {
         self.group.stored(read())
     }
 
+    /// The text of the active bundle.
+    pub fn source(&self) -> Result<Option<String>, Box<Problem>> {
+        let group = self.group.consensus.view();
+        let deployment = self
+            .group
+            .stored(deploy::current(&self.partition.within(&*group)))?;
+        Ok(deployment.map(|deployment| deployment.source.to_string()))
+    }
+
     /// What the versioned derived values have read. For `_`, this includes a sample of the group's
     /// named partitions that run the same bundle.
     pub fn derived_inputs(&self) -> Result<Inputs, Box<Problem>> {

@@ -96,6 +96,7 @@ fn routed(front: &Front) -> Router<Front> {
         .route(backup::path::ACCEPT_LOSS, post(partitions::accept_loss));
     for (path, handler) in [
         (path::DEPLOYMENT, get(deployment)),
+        (path::SOURCE, get(source)),
         (path::DERIVED_INPUTS, get(derived_inputs)),
         (path::EXPLAIN_CELL, post(explain::cell)),
         (path::EXPLAIN_QUERY, post(explain::query)),
@@ -261,6 +262,14 @@ async fn deployment(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
     answer(front, request, BODY, |front, _, _| async move {
         partitions::tenant(&*front.node()?, &uri)?.active_deployment()
+    })
+    .await
+}
+
+async fn source(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
+    answer(front, request, BODY, |front, _, _| async move {
+        partitions::tenant(&*front.node()?, &uri)?.source()
     })
     .await
 }

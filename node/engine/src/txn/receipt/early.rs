@@ -56,8 +56,8 @@ pub fn judge_retention(
         || find(view, &scope, &name)?.is_some_and(|watermark| time <= watermark.created_ms);
     let period = match declared_ms {
         _ if !expired => return Ok(None),
-        Some(ms) => format!("the retentionMs of '{mutation}' ({} s)", ms / 1_000),
-        None => format!("the receipts that remain of '{mutation}'"),
+        Some(ms) => format!("the retentionMs of '{mutation}' ({ms} ms)"),
+        None => format!("the retentionMs that '{mutation}' declared earlier"),
     };
     Ok(Some(key_expired(key, now_ms, &period)))
 }

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use flower_api::manifest::Manifest;
+use flower_api::{admin::Endpoint, manifest::Manifest};
 use flower_engine::lint;
 use flower_server::config::CallLimits;
 
+use crate::{admin_client::AdminClient, bundle, print};
+
 /// Each derived value's version, and its function's text when that version was first deployed.
 #[derive(Default)]
-pub(super) struct Versions(BTreeMap<String, (String, String)>);
+pub(crate) struct Versions(BTreeMap<String, (String, String)>);
 
 impl Versions {
     /// Records a deployed bundle, and returns its warnings.
@@ -47,6 +49,27 @@ impl Versions {
         }
         self.0 = first;
         warnings
+    }
+}
+
+/// Warns of such edits between the active bundle and this one. Does nothing if the node does not respond.
+pub(crate) async fn warn_of_edits(
+    client: &AdminClient,
+    at: &Endpoint,
+    source: &str,
+    manifest: &Manifest,
+) {
+    let (mut versions, limits) = (Versions::default(), CallLimits::default());
+    if manifest
+        .derived
+        .values()
+        .any(|value| value.version.is_some())
+        && let Ok(Some(active)) = client.source(at).await
+        && let Some((before, _)) = bundle::inspect_bundle(&active, &limits)
+    {
+        versions.deployed(&active, &before, &limits);
+        let warnings = versions.deployed(source, manifest, &limits);
+        warnings.iter().for_each(print::complain);
     }
 }
 
