@@ -1683,6 +1683,13 @@ spec:
                         minimum: 1.0
                         type: number
                     type: object
+                  format:
+                    description: The encoding of records in a node's state file.
+                    enum:
+                    - Plain
+                    - Dense
+                    nullable: true
+                    type: string
                   size:
                     default: 10Gi
                     description: |-

@@ -3,6 +3,7 @@
 //! A cell's root flag, height, dependencies and outcome are read and written together, so they
 //! share one record.
 
+pub(crate) mod keys;
 pub(crate) mod spans;
 pub(crate) mod target;
 

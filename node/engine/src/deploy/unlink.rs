@@ -6,13 +6,16 @@ use std::ops::Bound;
 use super::Deployment;
 use crate::{
     data::{
-        cell::{Cell, CellId, Generation, target},
+        cell::{
+            Cell, CellId, Generation,
+            keys::{entry_key, suspended_cell},
+            target,
+        },
         codec,
         key::Space,
         view::{Direction, PatchBuilder, View},
     },
     error::ViewError,
-    txn::derived::{suspended_cell, values::entry_key},
 };
 
 /// Adds the deletions that follow from those in `patch`.

@@ -8,7 +8,11 @@ use flower_api::manifest::Materialize;
 
 use crate::{
     data::{
-        cell::{Cell, CellId, Generation, target},
+        cell::{
+            Cell, CellId, Generation,
+            keys::{entry_key, suspended_cell},
+            target,
+        },
         key::Space,
         range::{KeyRange, ROW_TAIL},
         record,
@@ -16,7 +20,6 @@ use crate::{
     },
     deploy::Deployment,
     error::ViewError,
-    txn::derived::{suspended_cell, values},
 };
 
 /// Returns one line per violated invariant of the deployment's cells:
@@ -229,7 +232,7 @@ impl<'a> Checker<'a> {
     fn entry(&self, id: &CellId, cell: &Cell) -> Option<Bytes> {
         let declared = self.deployment.manifest.derived.get(id.name())?;
         let index = declared.index.as_ref().filter(|_| !cell.outcome.failed)?;
-        values::entry_key(
+        entry_key(
             self.deployment.generation_of(id.name()),
             id,
             index,

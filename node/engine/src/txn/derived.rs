@@ -16,7 +16,7 @@ mod maintenance;
 mod suspension;
 pub(crate) mod values;
 
-pub(crate) use backfill::{Building, suspended_cell};
+pub(crate) use backfill::Building;
 pub use backfill::{PAGE_ROWS, Roots};
 pub(crate) use backfill_writes::BackfillWrites;
 pub(crate) use evaluate::{Ended, Step};

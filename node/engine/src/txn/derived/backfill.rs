@@ -17,7 +17,7 @@ use flower_api::{
 use super::{evaluate::Step, suspension::NestedProgress};
 use crate::{
     data::{
-        cell::{Cell, CellId, Generation, target},
+        cell::{Cell, CellId, target},
         key::Space,
         record::{self, Row},
     },
@@ -42,23 +42,16 @@ const FEED: u64 = 16;
 /// The budget multiplier for a batch that takes no new roots and only catches up with mutations.
 const CATCH_UP_FACTOR: u64 = 4;
 
-// Kinds of change log entries; the byte follows the log's key prefix.
+// Kinds of change log entries; the byte follows the log's key prefix. See also `cell::keys::KEPT`.
 pub(super) const ALWAYS: u8 = b'a';
 const CELL: u8 = b'c';
 /// A cell that hit a cycle. It is evaluated again once nothing else is dirty.
 const CYCLE: u8 = b'y';
 const FAILING: u8 = b'f';
-pub(super) const KEPT: u8 = b'k';
 const ROOT: u8 = b'n';
 pub(super) const ROW: u8 = b'r';
 /// A cell that a mutation changed, and that the new deployment shares with the active one.
 pub(super) const SHARED: u8 = b's';
-
-/// The cell that a suspended evaluation stored, if this key of a change log names one.
-pub(crate) fn suspended_cell(key: &[u8]) -> Option<CellId> {
-    let entry = key.strip_prefix(&Generation::of_reader(key)?.log()[..])?;
-    CellId::from_bytes(entry.strip_prefix(&[KEPT])?)
-}
 
 /// Cells to be made roots and evaluated.
 #[derive(Debug, Clone, Default)]

@@ -6,7 +6,7 @@
 
 use bytes::Bytes;
 
-use super::backfill::KEPT;
+use crate::data::cell::keys::KEPT;
 use crate::{
     data::{cell::CellId, key::Space},
     limits::Cost,

@@ -4,45 +4,17 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_api::{limits, manifest::Derived, plain};
+use flower_api::manifest::Derived;
 
 use crate::{
     data::{
-        cell::{CellId, Generation, Outcome},
+        cell::{CellId, Outcome, keys::entry_key},
         codec,
         key::Space,
         record,
     },
     txn::transaction::{Result, Transaction},
 };
-
-/// The key of a cell's entry.
-///
-/// # Errors
-/// A message for the application's author if the key is too large or the value is not sortable.
-pub(crate) fn entry_key(
-    of: Generation,
-    id: &CellId,
-    index: &str,
-    outcome: &Outcome,
-) -> std::result::Result<Vec<u8>, String> {
-    let name = id.name();
-    let physical = of.named(index);
-    let mut key = record::index_prefix(name, &physical);
-    let value = plain::value(&outcome.json).map_err(|e| e.to_string())?;
-    if !codec::push(&mut key, &value) {
-        return Err(format!("{name}: its value is not sortable"));
-    }
-    key.extend_from_slice(id.key());
-    let bytes = record::counted_bytes(&key, &physical);
-    let most = limits::KEY_BYTES;
-    if bytes > most {
-        return Err(format!(
-            "{name}: index '{index}' would need a key of {bytes} bytes; the limit is {most}"
-        ));
-    }
-    Ok(key)
-}
 
 /// Decodes an entry into a row with the cell's key fields and `value`; `None` if it is malformed.
 pub(crate) fn row_of_entry(declared: &Derived, suffix: &[u8]) -> Option<String> {

@@ -10,9 +10,9 @@ use bytes::Bytes;
 use flower_api::{features::FeatureLevel, limits::RECEIPT_RETENTION, wire::Problem};
 
 use super::{
-    Ended, Fingerprint, IdempotencyKey, Receipt, Scope, expiry, find, key_expired, record,
+    Ended, Fingerprint, IdempotencyKey, Receipt, Scope, expiry, find, key_expired, record, shards,
 };
-use crate::{PatchBuilder, Space, View, ViewError, data::key::meta, partition::owner_of};
+use crate::{PatchBuilder, Space, View, ViewError, data::key::meta};
 
 /// No caller has this subject.
 const SUBJECT: &str = "expired";
@@ -72,9 +72,9 @@ pub(super) fn advance(
 ) -> Result<(), ViewError> {
     let mut latest = BTreeMap::<(&str, String), Receipt>::new();
     for (key, floor) in trimmed {
-        let Some(((partition, _), value)) =
-            owner_of(Space::Receipts, key).zip(view.get(Space::Receipts, key)?)
-        else {
+        let name = shards::unprefixed(key).split(|byte| *byte == 0).next();
+        let name = name.and_then(|name| str::from_utf8(name).ok());
+        let Some((partition, value)) = name.zip(view.get(Space::Receipts, key)?) else {
             continue;
         };
         let receipt = Receipt::decode(&value)?;
