@@ -60,6 +60,16 @@ fn deploy(node: &Node, source: String) {
     let _ = wait(AdminClient::default().deploy(&node.admin(), &call));
 }
 
+/// Waits for a backfill to reach `percent` or to end. The time limit applies to each tenth of it.
+fn follow(node: &Node, percent: u64) {
+    for step in (0..=percent).step_by(10) {
+        node.report("the build advances", |report| {
+            let build = report.deployment.as_ref().and_then(|d| d.build.as_ref());
+            build.is_none_or(|build| build.done * 100 >= build.total * step)
+        });
+    }
+}
+
 /// Waits until the node reports that the backfill has passed `percent` of its rows.
 fn past(node: &Node, percent: u64) -> BuildInfo {
     let build = |report: &Report| report.deployment.as_ref().and_then(|d| d.build.clone());
@@ -97,6 +107,7 @@ fn a_backfill_survives_two_leaders_killed_at_any_point() {
         for point in points {
             let killed = leader(&nodes, &[0, 1, 2]);
             let others: Vec<usize> = (0..3).filter(|n| *n != killed).collect();
+            follow(&nodes[others[0]], point);
             let seen = past(&nodes[others[0]], point);
             nodes[killed].kill();
             let next = leader(&nodes, &others);
@@ -109,6 +120,7 @@ fn a_backfill_survives_two_leaders_killed_at_any_point() {
             nodes[killed].report("it is back", |r| r.ready);
         }
         for node in &nodes {
+            follow(node, 90);
             let report = node.report("the build ends", |r| {
                 r.deployment.as_ref().is_some_and(|d| d.build.is_none())
             });

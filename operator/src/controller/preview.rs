@@ -142,7 +142,7 @@ fn pods(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effects) {
         _ if statefulset::value_hash(old) == statefulset::value_hash(new) => {}
         _ if resize::is_possible(old, new) => effects.add(
             Info,
-            format!("resizes {count} pods in place; a pod restarts if its node lacks room or its worker count changes"),
+            format!("resizes {count} pods in place; a pod restarts if its node lacks room, its worker count changes or its version cannot shrink"),
         ),
         _ => {
             let message = format!("restarts {count} pods, one at a time in each group, the leader last");

@@ -20,7 +20,8 @@ async fn pods_are_replaced_only_if_that_was_predicted() {
         ("image", json!("registry.example/flower:2"), vec![Restart]),
         ("resources", memory("1Gi"), vec![Info]),
         ("resources", memory("0.5Gi"), vec![]),
-        ("resources", memory("384Mi"), vec![Restart]),
+        ("resources", memory("384Mi"), vec![Info]),
+        ("resources", memory("250Mi"), vec![Restart]),
         ("resources", memory("1Mi"), vec![Refused]),
         ("commonLabels", json!({ "team": "shop" }), vec![]),
         ("storage", json!({ "size": "20Gi" }), vec![Info]),
@@ -29,6 +30,12 @@ async fn pods_are_replaced_only_if_that_was_predicted() {
         ("auth", json!({ "secretName": "other" }), vec![Refused]),
     ] {
         let mut world = World::sizable(json!({})).await;
+        let min_memory_bytes = Some(252 << 20);
+        let resources = Some(flower_api::capacity::Resources {
+            min_memory_bytes,
+            ..Default::default()
+        });
+        (0..3).for_each(|at| world.node(at, |node| node.resources = resources));
         let (live, pods) = (world.object(), world.uids("pods"));
         world.edit(|spec| spec[field] = value.clone());
         let predicted = kinds(preview::cluster(Some(&live), &world.object()));

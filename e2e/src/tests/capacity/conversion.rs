@@ -40,7 +40,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     }
     Ok(format!(
         "{}; {}",
-        steady.finish().await?,
+        steady.finish_with(1).await?,
         load.finish().await?
     ))
 }

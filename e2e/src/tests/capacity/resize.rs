@@ -110,7 +110,7 @@ async fn shrink(fixture: Fixture) -> Result<String> {
     let (_, report) = flower.wait_leader().await?;
     ensure!(report.term == terms, "the leader was restarted or replaced");
     let after = report.footprint.resident_bytes.unwrap_or(0) / MIB;
-    let calls = steady.finish().await?;
+    let calls = steady.finish_with(1).await?;
     Ok(format!(
         "{before} MiB resident became {after}; {calls}; {}",
         load.finish().await?

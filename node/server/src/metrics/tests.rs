@@ -84,10 +84,7 @@ fn report() -> Report {
         backup: Some(backup()),
         tls: Some(tls()),
         partitioning: Some(Default::default()),
-        resources: Some(flower_api::capacity::Resources {
-            storage_format: Some(flower_api::capacity::StorageFormat::Dense),
-            ..Default::default()
-        }),
+        resources: Some(resources()),
         feature_levels: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),
@@ -105,6 +102,13 @@ fn report() -> Report {
             free_bytes: 5,
             reserve_bytes: 1,
         },
+    }
+}
+
+fn resources() -> flower_api::capacity::Resources {
+    flower_api::capacity::Resources {
+        storage_format: Some(flower_api::capacity::StorageFormat::Dense),
+        ..Default::default()
     }
 }
 
