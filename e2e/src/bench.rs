@@ -12,7 +12,7 @@ use crate::programs;
 use crate::progress::step;
 use crate::run::{run, show};
 
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 17] = [
     "latency",
     "table",
     "footprint",
@@ -25,6 +25,10 @@ const NAMES: [&str; 13] = [
     "partitions",
     "backup",
     "tls",
+    "accounts",
+    "tpc-b",
+    "upkeep",
+    "scale",
     "budgets",
 ];
 
@@ -34,7 +38,7 @@ pub const NODE: &str = "-p flower-node -p flower-operator --bin flower";
 /// Benchmark selection.
 #[derive(clap::Args)]
 pub struct Options {
-    /// The benchmark to run [default: all except budgets]
+    /// The benchmark to run [default: all except scale and budgets]
     #[arg(value_parser = NAMES)]
     name: Option<String>,
     /// Use small data sets and one short round
@@ -86,7 +90,8 @@ async fn prepare(options: &Options) -> Result<Command> {
     let mut command = Command::new(driver());
     command.args(&options.name);
     let compares = options.wants("latency") || options.wants("table");
-    if compares && !has_postgres() && on_path("apt-get") {
+    let pgbench = options.wants("accounts") || options.wants("tpc-b");
+    if (compares || pgbench) && !has_postgres() && on_path("apt-get") {
         install("postgresql").await?;
     }
     if compares || options.wants("garden") {

@@ -9,9 +9,12 @@ mod footprint;
 mod history;
 pub mod latency;
 mod partitions;
+mod pgbench;
+mod scale;
 pub mod table;
 mod tls;
 mod totals;
+mod upkeep;
 mod watches;
 
 use anyhow::Result;
@@ -53,6 +56,14 @@ pub enum Name {
     Backup,
     /// Throughput with and without TLS
     Tls,
+    /// Disk space, import and lookups of pgbench's accounts under 128 MiB, beside PostgreSQL
+    Accounts,
+    /// The TPC-B transaction of pgbench beside PostgreSQL
+    TpcB,
+    /// The cost of receipts, deployments and metrics scrapes in small and large databases
+    Upkeep,
+    /// 500,000 and 5,000,000 orders under a 512 MiB limit; runs only when named
+    Scale,
     /// Check the counts in budgets.json; needs the count-allocations feature
     Budgets,
 }
@@ -63,7 +74,7 @@ impl Name {
         Self::value_variants()
             .iter()
             .copied()
-            .filter(|name| *name != Self::Budgets)
+            .filter(|name| !matches!(name, Self::Budgets | Self::Scale))
     }
 
     /// Compares this benchmark's measurements with its targets.
@@ -80,7 +91,11 @@ impl Name {
             Self::Backup => backup::checks(all),
             Self::Tls => tls::checks(all),
             Self::Budgets => budgets::checks(all)?,
-            Self::Allocator | Self::Watches => Vec::new(),
+            Self::Accounts | Self::TpcB => pgbench::checks(all),
+            Self::Upkeep => upkeep::checks(all),
+            Self::Scale => scale::checks(all),
+            Self::Watches => watches::checks(all),
+            Self::Allocator => Vec::new(),
         })
     }
 }
@@ -102,6 +117,10 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Partitions => partitions::run(options, &mut samples).await?,
         Name::Backup => backup::run(options, &mut samples).await?,
         Name::Tls => tls::run(options, &mut samples).await?,
+        Name::Accounts => pgbench::accounts(options, &mut samples).await?,
+        Name::TpcB => pgbench::tpc_b(options, &mut samples).await?,
+        Name::Upkeep => upkeep::run(options, &mut samples).await?,
+        Name::Scale => scale::run(options, &mut samples).await?,
         Name::Budgets => budgets::run(options, &mut samples).await?,
     }
     let measurements = samples.summarize();

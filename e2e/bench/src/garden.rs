@@ -30,6 +30,7 @@ const PROXIED: &str = "proxied";
 const ONE_GROUP: &str = "one group";
 const KEY_VALUE: &str = "key-value";
 const RATIOS: &str = "direct / one group";
+const ROUTING: &str = "proxied / direct";
 
 /// Runs the main workload, then the comparisons, each on a new cluster.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
@@ -74,16 +75,11 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
     // The runs take turns, so that a change in the machine's speed affects both sides of a ratio.
     let comparisons = comparisons(&settings);
     for round in 0..options.rounds_or(7) {
-        let mut direct = None;
+        let mut previous = None;
         for (name, settings) in &comparisons {
             let run = measure(samples, name, settings.clone()).await?;
-            match (*name, direct.take()) {
-                (DIRECT, _) => direct = Some(run.values()),
-                (ONE_GROUP, Some(direct)) => {
-                    let ratios = ratios(&direct, &run.values());
-                    samples.add(RATIOS, System::Flower.name(), ratios);
-                }
-                _ => {}
+            if let Some(previous) = previous.replace(run.values()) {
+                compare(samples, name, &previous, &run.values());
             }
             if round == 0 || !run.errors().is_empty() {
                 garden.comparisons.push(run);
@@ -102,6 +98,24 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<Garden> {
             .push([name.into(), cluster::sha256(&read(&path)?)]);
     }
     Ok(garden)
+}
+
+/// Records the ratios between a comparison and the one before it.
+fn compare(samples: &mut Samples, name: &str, previous: &Values, current: &Values) {
+    let (case, values) = match name {
+        DIRECT => {
+            let ratio = ratios(current, previous).remove(&Metric::CoreSecondRatio);
+            (
+                ROUTING,
+                ratio
+                    .map(|ratio| (Metric::CpuRatio, ratio))
+                    .into_iter()
+                    .collect(),
+            )
+        }
+        _ => (RATIOS, ratios(previous, current)),
+    };
+    samples.add(case, System::Flower.name(), values);
 }
 
 /// Compares consecutive runs. Two medians could come from rounds with different machine speeds.
@@ -164,6 +178,10 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
         .times("mutation p99", get(MAIN, Metric::MutationP99Ms))
         .goal(),
     ];
+    if let ratio @ Some(_) = get(ROUTING, Metric::CpuRatio) {
+        let check = Check::at_most("CPU per call through any node", ratio, 1.75);
+        checks.push(check.times("direct routing", Some(1.0)).goal());
+    }
     if let etcd @ Some(_) = find(all, KEY_VALUE, System::Etcd, Metric::CallsPerCoreSecond) {
         for case in [ONE_GROUP, KEY_VALUE] {
             let flower = get(case, Metric::CallsPerCoreSecond);

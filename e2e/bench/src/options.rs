@@ -15,7 +15,7 @@ use crate::systems::System;
 #[derive(Clone, Parser)]
 #[command(version, args_override_self = true)]
 pub struct Options {
-    /// Benchmarks to run [default: all except budgets]
+    /// Benchmarks to run [default: all except scale and budgets]
     pub names: Vec<Name>,
     /// Use small data sets and one short round
     #[arg(long)]
@@ -35,7 +35,7 @@ pub struct Options {
     /// Rows of the table benchmark, separated by commas [default: all]
     #[arg(long, value_delimiter = ',')]
     pub rows: Vec<Row>,
-    /// Systems to compare in the latency, table, density and garden benchmarks
+    /// Systems to compare in the benchmarks that have peers
     #[arg(
         long,
         value_delimiter = ',',
@@ -69,6 +69,9 @@ pub struct Options {
     /// The binary to compare it with [default: --flower]
     #[arg(long, value_name = "PATH")]
     pub flower_mimalloc: Option<PathBuf>,
+    /// An earlier flower binary to measure beside it in the watches benchmark
+    #[arg(long, value_name = "PATH")]
+    pub flower_baseline: Option<PathBuf>,
     /// The etcd binary
     #[arg(long, default_value = "etcd", value_name = "PATH")]
     pub etcd: PathBuf,
@@ -172,6 +175,9 @@ impl Options {
                 .iter()
                 .map(|(name, value)| format!("--env {name}={value}")),
         );
+        if name == Name::Watches && self.flower_baseline.is_some() {
+            words.push("--flower-baseline PATH".into());
+        }
         if name == Name::Garden {
             words.extend(self.garden.changed_flags(self.quick));
             if let Some(admin) = &self.target.admin_url {

@@ -1,5 +1,6 @@
 //! The measured systems behind one interface.
 
+pub mod bank;
 pub mod echo;
 pub mod etcd;
 pub mod flower;
@@ -165,6 +166,20 @@ impl Group {
         .await
     }
 
+    /// Like [`Self::wait`], for work whose time grows with the data. It waits ten times as long.
+    pub async fn wait_long<T>(
+        &self,
+        goal: &str,
+        attempt: impl AsyncFn() -> Result<T>,
+    ) -> Result<T> {
+        for _ in 1..10 {
+            if let Ok(done) = self.wait(goal, &attempt).await {
+                return Ok(done);
+            }
+        }
+        self.wait(goal, attempt).await
+    }
+
     /// Loads `keys` keys and verifies their number.
     pub async fn fill(&self, keys: u32) -> Result<()> {
         let port = self.ports[self.leader().await?];
@@ -189,8 +204,10 @@ impl Group {
             match self.system {
                 System::Flower => flower::leader(self).await,
                 System::Etcd => etcd::leader(self).await,
-                System::Postgres => postgres::check_standbys(self.ports[0]).await.map(|()| 0),
-                System::Redis | System::Echo => Ok(0),
+                System::Postgres if self.ports.len() > 1 => {
+                    postgres::check_standbys(self.ports[0]).await.map(|()| 0)
+                }
+                System::Postgres | System::Redis | System::Echo => Ok(0),
             }
         })
         .await
@@ -251,6 +268,8 @@ pub enum Client {
     Flower(Http),
     /// The same, sent to each key's partition.
     Sharded(Http, Arc<[Shard]>),
+    /// The transactions of pgbench.
+    Bank(bank::Teller),
     /// Prepared statements.
     Postgres(postgres::Session),
     /// gRPC.
@@ -271,6 +290,7 @@ impl Client {
                     .call(http, call)
                     .await
             }
+            Self::Bank(teller) => teller.call(call).await,
             Self::Postgres(session) => session.call(call).await,
             Self::Etcd(http) => etcd::call(http, call).await,
             Self::Redis(socket) => redis::call(socket, call).await,

@@ -21,7 +21,7 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
 }
 
 /// An empty archive directory and its URL.
-fn archive(options: &Options) -> Result<(TempDir, String)> {
+pub(super) fn archive(options: &Options) -> Result<(TempDir, String)> {
     let directory = crate::host::scratch(&options.data_dir)?;
     let url = format!("file://{}", directory.path().canonicalize()?.display());
     Ok((directory, url))

@@ -41,9 +41,9 @@ const CASES: [(&str, Operation, bool); 4] = [
     ("writes to all tenants", Operation::Write, true),
 ];
 
-struct Database {
+pub(super) struct Database {
     label: &'static str,
-    group: Group,
+    pub group: Group,
     shards: Arc<[Shard]>,
 }
 
@@ -98,7 +98,7 @@ fn name(index: usize) -> String {
 
 impl Database {
     /// Starts a node and spreads `tenants` over `partitions`. Also returns its idle figures.
-    async fn load(
+    pub async fn load(
         options: &Options,
         label: &'static str,
         settings: &'static [(&'static str, &'static str)],

@@ -1,5 +1,6 @@
 //! The delay between a write and its delivery to open watches.
 
+use std::fmt::Write;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -11,15 +12,17 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use crate::host::{TIMEOUT, usage};
-use crate::http::{Protocol, Route, http2, metrics::Metrics};
+use crate::host::{TIMEOUT, cgroup::Cgroup, usage};
+use crate::http::{Protocol, Route, http2, metrics::Metrics, socket::Socket};
 use crate::load::Latencies;
 use crate::options::Options;
-use crate::report::{Metric, Samples, Values, number};
+use crate::report::{Measurement, Metric, Samples, Values, number, targets::Check};
 use crate::systems::{Group, System, flower};
 use crate::workload::{Call, Operation};
 
 const WATCHES_PER_CONNECTION: u32 = 100;
+const LIMIT_MIB: u64 = 512;
+const BASELINE: &str = "Flower, baseline";
 
 /// Measures watches that each have their own key, and watches that all share one.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
@@ -28,30 +31,112 @@ pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
         ("FLOWER_LIMIT_WATCHES", "10000"),
         ("FLOWER_LIMIT_WATCH_OPENS", "100000"),
     ];
+    let mut programs = vec![(System::Flower.name(), options.flower()?)];
+    programs.extend(options.flower_baseline.clone().map(|path| (BASELINE, path)));
     for &count in options.size::<&[u32]>(&[1_000, 10_000], &[1_000]) {
         for (keys, shape) in [(count, "one key each"), (1, "same key")] {
-            let group = setup.start().await?;
-            group.fill(keys).await?;
-            let leader = group.leader().await?;
-            let mut watches = Watches::open(group.ports[leader], count, keys).await?;
-            let open = Metrics::scrape(group.admin_ports[leader])
-                .await?
-                .get("flower_watches")?;
-            ensure!(
-                open == f64::from(count),
-                "{open} of {count} watches are open"
-            );
-            let case = format!("{} watches, {shape}", number(open));
-            for _ in 0..options.rounds() {
-                samples.add(
-                    &case,
-                    System::Flower.name(),
-                    watches.measure(&group, leader, options.duration()).await?,
-                );
+            let mut sides = Vec::new();
+            for (label, program) in &programs {
+                setup.program = program.clone();
+                let group = setup.start().await?;
+                group.fill(keys).await?;
+                let leader = group.leader().await?;
+                let watches = Watches::open(group.ports[leader], count, keys).await?;
+                check_open(&group, leader, count).await?;
+                sides.push((label, group, leader, watches));
+            }
+            let case = format!("{} watches, {shape}", number(count.into()));
+            for _ in 0..options.rounds_or(5) {
+                for (label, group, leader, watches) in &mut sides {
+                    let values = watches.measure(group, *leader, options.duration()).await?;
+                    samples.add(&case, label, values);
+                }
             }
         }
     }
+    let cgroups = [Cgroup::create(LIMIT_MIB)?];
+    let values = browsers(options, &cgroups).await;
+    ensure!(
+        cgroups[0].oom_kills()? == 0.0,
+        "the node was killed for exceeding {LIMIT_MIB} MiB"
+    );
+    samples.add(
+        "own connections and keys, 512 MiB limit",
+        System::Flower.name(),
+        values?,
+    );
     Ok(())
+}
+
+async fn check_open(group: &Group, node: usize, count: u32) -> Result<()> {
+    let open = Metrics::scrape(group.admin_ports[node])
+        .await?
+        .get("flower_watches")?;
+    ensure!(
+        open == f64::from(count),
+        "{open} of {count} watches are open"
+    );
+    Ok(())
+}
+
+/// The memory of a node with default settings, once each watch has its own HTTP/1.1 connection.
+async fn browsers(options: &Options, cgroups: &[Cgroup]) -> Result<Values> {
+    let mut setup = flower::Setup::new(options, flower::KV)?;
+    (setup.nodes, setup.cgroups) = (1, cgroups);
+    let (group, count) = (setup.start().await?, options.size(10_000, 3_000));
+    group.fill(count).await?;
+    let mut open = Vec::new();
+    while open.len() < count as usize {
+        let key = Call::new(Operation::Read, open.len() as u32).key;
+        let body = json!({ "queries": [{ "name": "get", "args": { "k": key } }] }).to_string();
+        let mut socket = Socket::connect(group.ports[0]).await?;
+        let head =
+            "POST /v1/p/_/watch HTTP/1.1\r\nhost: 127.0.0.1\r\ncontent-type: application/json";
+        write!(
+            socket.output,
+            "{head}\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        )?;
+        socket.flush().await?;
+        match &socket.line().await?[..] {
+            line if line.starts_with(b"HTTP/1.1 200") => open.push(socket),
+            // The limit on the opening rate.
+            line if line.starts_with(b"HTTP/1.1 429") => {
+                let limit = Metrics::scrape(group.admin_ports[0])
+                    .await?
+                    .get("flower_watch_limit")?;
+                ensure!(
+                    limit >= f64::from(count),
+                    "the node allows only {limit} watches"
+                );
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            line => bail!("a watch was refused: {}", line.escape_ascii()),
+        }
+    }
+    check_open(&group, 0, count).await?;
+    let mut values = super::memory(&group.processes[0])?;
+    values.insert(Metric::Keys, count.into());
+    Ok(values)
+}
+
+/// Compares the largest fan-out with the baseline's, if there is one.
+pub fn checks(all: &[Measurement]) -> Vec<Check> {
+    let delay = |label: &str| {
+        let mut cases = all
+            .iter()
+            .filter(|measured| measured.case.ends_with("same key"));
+        cases
+            .rfind(|measured| measured.system == label)?
+            .get(Metric::P50Ms)
+    };
+    let check = Check::at_most(
+        "Delay of one update to all watchers",
+        delay(System::Flower.name()),
+        0.5,
+    );
+    let compared = delay(BASELINE).map(|before| check.times("the baseline", Some(before)));
+    compared.into_iter().collect()
 }
 
 struct Delivery {

@@ -85,6 +85,12 @@ impl Process {
         let _ = self.child.borrow_mut().wait();
     }
 
+    /// Like [`Self::restart`], with further environment variables.
+    pub fn restart_with(&mut self, variables: &[(&str, &str)]) -> Result<()> {
+        self.command.envs(variables.iter().copied());
+        self.restart()
+    }
+
     /// Stops the process and runs the same command again.
     pub fn restart(&mut self) -> Result<()> {
         self.stop();

@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{Counters, Group};
 use crate::http::{Http, Protocol, Route, metrics::Metrics};
 use crate::workload::{Call, Operation};
-pub use setup::{Setup, leader, member, report};
+pub use setup::{Setup, deploy, leader, member, report};
 
 /// The key-value application.
 pub const KV: &str = include_str!("../../apps/kv.js");
@@ -26,11 +26,11 @@ static PUT: LazyLock<Route> = LazyLock::new(|| mutation_route("put"));
 static GET: LazyLock<Route> = LazyLock::new(|| query_route("get", "local"));
 static GET_FRESH: LazyLock<Route> = LazyLock::new(|| query_route("get", "fresh"));
 
-fn mutation_route(name: &str) -> Route {
+pub(super) fn mutation_route(name: &str) -> Route {
     Route::new(Method::POST, &format!("/v1/p/_/m/{name}"), &[JSON])
 }
 
-fn query_route(name: &str, class: &'static str) -> Route {
+pub(super) fn query_route(name: &str, class: &'static str) -> Route {
     Route::new(
         Method::POST,
         &format!("/v1/p/_/q/{name}"),
@@ -44,7 +44,7 @@ pub fn new_key() -> uuid::Uuid {
     uuid::Builder::from_unix_timestamp_millis(now, &rand::random()).into_uuid()
 }
 
-async fn send_mutation(http: &mut Http, route: &Route, body: Bytes) -> Result<Bytes> {
+pub(super) async fn send_mutation(http: &mut Http, route: &Route, body: Bytes) -> Result<Bytes> {
     let key = new_key();
     let mut text = uuid::Uuid::encode_buffer();
     http.send(route, Some(key.hyphenated().encode_lower(&mut text)), body)
@@ -138,6 +138,11 @@ pub async fn records(group: &Group, node: usize) -> Result<u32> {
 pub async fn file_mib(group: &Group) -> Result<f64> {
     let metrics = Metrics::scrape(group.admin_ports[0]).await?;
     Ok(metrics.get("flower_file_bytes")? / crate::host::MIB)
+}
+
+/// The disk space of the first node's state file in MiB.
+pub fn state_mib(group: &Group) -> f64 {
+    crate::host::usage::directory_mib(&group.directory.path().join("0/state.redb"))
 }
 
 /// The counters of a node.

@@ -8,19 +8,21 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 
 use super::{Client, Counters, Group, System};
-use crate::host::{free_port, process};
+use crate::host::{cgroup::Cgroup, free_port, process};
 use crate::options::Options;
 pub use session::Session;
 
 /// The user and group `nobody`. PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65_534;
 
-const SETTINGS: [&str; 4] = [
+const SETTINGS: [&str; 3] = [
     "--listen_addresses=127.0.0.1",
     "--unix_socket_directories=",
     "--max_connections=300",
-    "--synchronous_standby_names=ANY 1 (*)",
 ];
+const REPLICATED: &str = "--synchronous_standby_names=ANY 1 (*)";
+/// A quarter of the small cgroup, as PostgreSQL's manual advises. The default would fill it.
+const CONFINED: &str = "--shared_buffers=32MB";
 
 /// The directory of the server programs.
 pub fn programs(options: &Options) -> Result<PathBuf> {
@@ -40,6 +42,11 @@ pub fn programs(options: &Options) -> Result<PathBuf> {
 
 /// Starts the primary and the standbys, and creates the table.
 pub async fn start(options: &Options) -> Result<Group> {
+    start_in(options, None).await
+}
+
+/// Like [`start`], or else a single server in a cgroup of 128 MiB.
+pub async fn start_in(options: &Options, cgroup: Option<&Cgroup>) -> Result<Group> {
     let mut group = Group::empty(System::Postgres, options)?;
     let (programs, directory) = (programs(options)?, group.directory.path().to_owned());
     let root = directory.metadata()?.uid() == 0;
@@ -56,7 +63,7 @@ pub async fn start(options: &Options) -> Result<Group> {
         }
         command
     };
-    for node in 0..3 {
+    for node in 0..if cgroup.is_some() { 1 } else { 3 } {
         match group.ports.first() {
             None => process::output(command("initdb", node).args([
                 "--username=bench",
@@ -72,6 +79,10 @@ pub async fn start(options: &Options) -> Result<Group> {
         let port = free_port()?;
         let mut server = command("postgres", node);
         server.args(SETTINGS).arg(format!("--port={port}"));
+        server.arg(cgroup.map_or(REPLICATED, |_| CONFINED));
+        if let Some(cgroup) = cgroup {
+            cgroup.confine(&mut server)?;
+        }
         group.add(server, port).await?;
         group
             .wait("startup", async || Session::open(port).await)

@@ -44,9 +44,7 @@ impl<'a> Setup<'a> {
     /// Starts the nodes, forms the group and deploys the application.
     pub async fn start(&self) -> Result<Group> {
         let group = self.form().await?;
-        let port = group.admin_ports[0];
-        let deploy = json!({ "fence": fence(port).await?, "source": self.application });
-        admin(port, "deploy", deploy).await?;
+        deploy(&group, self.application).await?;
         group.leader().await?;
         Ok(group)
     }
@@ -138,10 +136,28 @@ impl<'a> Setup<'a> {
                 body["fence"] = fence(group.admin_ports[0]).await?;
                 admin(group.admin_ports[0], action, body).await
             };
-            group.wait(action, attempt).await?;
+            group.wait_long(action, attempt).await?;
         }
         Ok(())
     }
+}
+
+/// Deploys an application through the first node, and waits for its backfill.
+pub async fn deploy(group: &Group, source: &str) -> Result<()> {
+    let port = group.admin_ports[0];
+    admin(
+        port,
+        "deploy",
+        json!({ "fence": fence(port).await?, "source": source }),
+    )
+    .await?;
+    let active = async || {
+        let body = once(port, Method::GET, "/v1/admin/deployments", String::new()).await?;
+        let deployments: Value = serde_json::from_slice(&body)?;
+        ensure!(deployments["pending"].is_null(), "a backfill is running");
+        Ok(())
+    };
+    group.wait("the deployment", active).await
 }
 
 /// The member id of a node, once it has started.

@@ -26,9 +26,15 @@ impl Session {
 
     /// Connects and prepares the statements for [`Self::call`].
     pub async fn prepared(port: u16) -> Result<Self> {
+        Self::with_statements(port, &[("put", PUT), ("get", GET)]).await
+    }
+
+    /// Connects and prepares named statements.
+    pub async fn with_statements(port: u16, statements: &[(&str, &str)]) -> Result<Self> {
         let mut session = Self::open(port).await?;
-        frontend::parse("put", PUT, [], &mut session.0.output)?;
-        frontend::parse("get", GET, [], &mut session.0.output)?;
+        for (name, sql) in statements {
+            frontend::parse(name, sql, [], &mut session.0.output)?;
+        }
         frontend::sync(&mut session.0.output);
         session.exchange().await?;
         Ok(session)
@@ -50,7 +56,8 @@ impl Session {
         Ok(())
     }
 
-    async fn execute(&mut self, statement: &str, values: &[&str]) -> Result<Bytes> {
+    /// Runs a prepared statement.
+    pub async fn execute(&mut self, statement: &str, values: &[&str]) -> Result<Bytes> {
         let output = &mut self.0.output;
         let encode = |value: &&str, buffer: &mut BytesMut| {
             buffer.extend_from_slice(value.as_bytes());
