@@ -64,7 +64,7 @@ pub mod path {
     pub const LOWER_MEMORY: &str = "/v1/admin/lower-memory";
     /// GET: the active bundle's text, as a JSON string.
     pub const SOURCE: &str = "/v1/admin/source";
-    /// GET: what each versioned derived value has read.
+    /// GET: the inputs of each versioned derived value.
     pub const DERIVED_INPUTS: &str = "/v1/admin/derived-inputs";
     /// Summarizes all timers, cron schedules and queues (`GET`).
     pub const JOBS: &str = "/v1/admin/jobs";

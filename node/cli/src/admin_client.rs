@@ -93,7 +93,7 @@ impl AdminClient {
             .decoded(at)
     }
 
-    /// What each versioned derived value has read.
+    /// The inputs of each versioned derived value.
     pub(crate) async fn derived_inputs(&self, at: &Endpoint) -> Result<Inputs, AdminError> {
         let request = AdminRequest::get(path::DERIVED_INPUTS);
         self.exchange(at, request).await?.decoded(at)

@@ -45,7 +45,7 @@ impl Pressure {
         grow
     }
 
-    /// What is left of a cache of `bytes`.
+    /// The size of a cache of `bytes` after shedding.
     pub fn remaining(&self, bytes: u64) -> u64 {
         (bytes >> self.halvings).max(MIN_BYTES).min(bytes)
     }

@@ -76,7 +76,7 @@ impl<'a> Tenant<'a> {
         Ok(deployment.map(|deployment| deployment.source.to_string()))
     }
 
-    /// What the versioned derived values have read. For `_`, this includes a sample of the group's
+    /// The inputs of the versioned derived values. For `_`, this includes a sample of the group's
     /// named partitions that run the same bundle.
     pub fn derived_inputs(&self) -> Result<Inputs, Box<Problem>> {
         let group = self.group.consensus.view();
