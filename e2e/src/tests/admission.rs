@@ -66,8 +66,10 @@ async fn quota(fixture: Fixture) -> Result<String> {
         "the pod was restarted"
     );
 
-    // Less memory takes a restart, and the new pod fits only once the old one is gone.
-    flower.change(memory("448Mi")).await?;
+    // A new variable takes a restart, and the new pod fits only once the old one is gone.
+    let mut change = memory("448Mi");
+    change["pod"] = json!({"env": [{"name": "FLOWER_LIMIT_QUEUE", "value": "512"}]});
+    flower.change(change).await?;
     flower.ready(LIMIT).await?;
     ensure!(
         pod_restarts(&flower).await? != before,
