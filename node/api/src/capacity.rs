@@ -85,6 +85,8 @@ pub struct Resources {
     pub watch_limit: u64,
     /// How often memory pressure has halved the caches.
     pub cache_sheds: u64,
+    /// The size of the stored keys and values after encoding, if the state file is dense.
+    pub encoded_bytes: Option<u64>,
 }
 
 /// Compaction of the state file, which runs when the node starts.

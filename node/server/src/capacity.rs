@@ -9,7 +9,7 @@ mod pressure;
 use std::{sync::Arc, time::Duration};
 
 use flower_api::{
-    capacity::{Capacity, Resources},
+    capacity::{Capacity, Resources, StorageFormat},
     sizing::{CachePolicy, MemoryPlan},
 };
 use flower_store::compaction;
@@ -151,7 +151,8 @@ impl Monitor {
 
     /// The resources section of the node's report.
     pub(crate) fn resources(&self) -> Resources {
-        let storage_format = self.group.consensus.view().storage_format();
+        let view = self.group.consensus.view();
+        let storage_format = view.storage_format();
         let formats = storage_format.zip(self.group.env.disk.storage_format());
         let sizing = self.sizing.lock();
         Resources {
@@ -161,6 +162,8 @@ impl Monitor {
                 .map(|(policy, plan)| policy.min_limit(&plan)),
             watch_limit: self.watches.limit(),
             cache_sheds: sizing.pressure.sheds(),
+            encoded_bytes: (storage_format == Some(StorageFormat::Dense))
+                .then(|| view.encoded_bytes()),
         }
     }
 

@@ -55,6 +55,23 @@ async fn a_request_overrides_the_conditions_for_automatic_compaction() {
 }
 
 #[tokio::test]
+async fn a_dense_file_is_compared_with_its_encoded_size() {
+    for (encoded_bytes, expected) in [(None, 0), (Some(600 << 20), 0), (Some(100 << 20), 1)] {
+        let mut world = World::sizable(json!({})).await;
+        bloat(&world, 1);
+        world.node(1, |node| {
+            node.footprint.stored_bytes = 700 << 20;
+            node.resources = Some(Resources {
+                encoded_bytes,
+                ..Resources::default()
+            });
+        });
+        world.run(12).await;
+        assert_eq!(world.calls("compact").len(), expected, "{encoded_bytes:?}");
+    }
+}
+
+#[tokio::test]
 async fn failed_recent_and_fruitless_compactions_are_not_repeated() {
     for (hours_ago, after_mib, failed, expected) in [
         (2, 800, true, 0),

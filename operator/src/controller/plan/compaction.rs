@@ -24,11 +24,14 @@ fn has_room(facts: Facts<'_>, ordinal: Ordinal) -> bool {
 fn bloated(facts: Facts<'_>, ordinal: Ordinal) -> Option<bool> {
     let policy = facts.cluster.capacity.compaction?;
     let capacity = facts.capacity(ordinal)?;
-    let used = &facts.observed.report(ordinal)?.footprint;
-    let file = used.state_file_bytes as f64;
+    let report = facts.observed.report(ordinal)?;
+    let (used, file) = (&report.footprint, report.footprint.state_file_bytes as f64);
+    let encoded = report
+        .resources
+        .and_then(|resources| resources.encoded_bytes);
     Some(
         used.state_file_bytes >= policy.min_file_bytes
-            && file > policy.ratio * used.stored_bytes as f64
+            && file > policy.ratio * encoded.unwrap_or(used.stored_bytes) as f64
             && capacity
                 .compaction
                 .last
