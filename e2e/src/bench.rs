@@ -12,7 +12,7 @@ use crate::programs;
 use crate::progress::step;
 use crate::run::{run, show};
 
-const NAMES: [&str; 17] = [
+const NAMES: [&str; 19] = [
     "latency",
     "table",
     "footprint",
@@ -28,6 +28,8 @@ const NAMES: [&str; 17] = [
     "accounts",
     "tpc-b",
     "upkeep",
+    "search",
+    "traceparent",
     "scale",
     "budgets",
 ];
@@ -91,7 +93,7 @@ async fn prepare(options: &Options) -> Result<Command> {
     command.args(&options.name);
     let compares = options.wants("latency") || options.wants("table");
     let pgbench = options.wants("accounts") || options.wants("tpc-b");
-    if (compares || pgbench) && !has_postgres() && on_path("apt-get") {
+    if (compares || pgbench || options.wants("search")) && !has_postgres() && on_path("apt-get") {
         install("postgresql").await?;
     }
     if compares || options.wants("garden") {

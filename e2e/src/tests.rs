@@ -60,6 +60,7 @@ mod storage_full;
 mod tenant_restore;
 mod tenants;
 mod tls;
+mod tracker;
 mod upgrade;
 mod volume_lost;
 mod volume_wiped;
@@ -159,6 +160,7 @@ pub const ALL: &[Test] = &[
     misconfigured::TEST,
     plugin::TEST,
     end_users::TEST,
+    tracker::TEST,
     derived::REPLACED,
     derived::BUILT,
     capacity::resize::TEST,

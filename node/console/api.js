@@ -1,5 +1,5 @@
 // Calls the admin API of the node that served the page.
-/** @import { Problem } from "./types.js" */
+/** @import { Claims, Problem } from "./types.js" */
 
 const BASE = new URL("../v1/admin/", location.href);
 const TOKEN = "flower-admin-token";
@@ -28,9 +28,11 @@ export const token = {
  * @param {string} path
  * @param {unknown} body Posted as JSON; `undefined` makes a GET request.
  * @param {AbortSignal} signal
+ * @param {Claims} [user] The user to act as.
  */
-async function send(path, body, signal) {
+async function send(path, body, signal, user) {
   const headers = new Headers();
+  if (user) headers.set("flower-as-user", encodeURIComponent(JSON.stringify(user)));
   if (token.get()) headers.set("authorization", `Bearer ${token.get()}`);
   const init = body === undefined ? {} : { method: "POST", body: JSON.stringify(body) };
   const response = await fetch(new URL(path, BASE), { ...init, headers, signal, cache: "no-store" }).catch(() => {
@@ -61,16 +63,17 @@ export async function admin(path, body) {
 export const scoped = (partition, path) => `p/${encodeURIComponent(partition)}/${path}`;
 
 /**
- * Calls a query (`q`) or a mutation (`m`).
+ * Calls a query (`q`), a mutation (`m`) or an action (`a`).
  * @param {string} partition
- * @param {"q" | "m"} kind
+ * @param {"q" | "m" | "a"} kind
  * @param {string} name
  * @param {unknown} args
+ * @param {{ user?: Claims, runMs?: number }} options `runMs` is the time limit of an action.
  * @returns {Promise<{ value: unknown, revision: number }>}
  */
-export async function call(partition, kind, name, args) {
+export async function call(partition, kind, name, args, { user, runMs = 0 } = {}) {
   const path = `call/v1/${scoped(partition, `${kind}/${encodeURIComponent(name)}`)}`;
-  const response = await send(path, args, AbortSignal.timeout(TIMEOUT_MS));
+  const response = await send(path, args, AbortSignal.timeout(TIMEOUT_MS + runMs), user);
   return { value: await response.json(), revision: Number(response.headers.get("flower-revision")) };
 }
 
@@ -95,11 +98,11 @@ export async function pause(ms) {
  * gives up its connection, because a browser opens only six to one host.
  * @template T
  * @param {string} partition
- * @param {{ name: string, args: unknown }} query
+ * @param {{ name: string, args: unknown, user?: Claims }} query
  * @param {AbortSignal} signal
  * @param {Watcher<T>} watcher
  */
-export async function watch(partition, query, signal, watcher) {
+export async function watch(partition, { user, ...query }, signal, watcher) {
   while (!signal.aborted) {
     const attempt = new AbortController();
     const stop = () => attempt.abort();
@@ -107,7 +110,7 @@ export async function watch(partition, query, signal, watcher) {
     document.addEventListener("visibilitychange", stop, { signal: attempt.signal });
     let silence = setTimeout(stop, SILENCE_MS);
     try {
-      const response = await send(`call/v1/${scoped(partition, "watch")}`, { queries: [query] }, attempt.signal);
+      const response = await send(`call/v1/${scoped(partition, "watch")}`, { queries: [query] }, attempt.signal, user);
       for await (const { event, data } of events(response)) {
         if (signal.aborted) return;
         clearTimeout(silence);
@@ -119,7 +122,7 @@ export async function watch(partition, query, signal, watcher) {
       // A broken stream is reported only if the next attempt fails too.
       if (!attempt.signal.aborted && error instanceof ApiError) {
         watcher.error(error);
-        if (error.problem.status === 400 || error.problem.status === 413) return;
+        if ([400, 403, 413].includes(error.problem.status ?? 0)) return;
       }
     } finally {
       clearTimeout(silence);

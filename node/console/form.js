@@ -131,7 +131,7 @@ function print(type, value) {
  * @param {FieldType} type
  * @param {string} text
  */
-function parse(name, type, text) {
+export function parse(name, type, text) {
   switch (type.type) {
     case "text":
     case "oneOf":
@@ -168,9 +168,12 @@ function parseJson(name, text) {
   }
 }
 
-/** @param {string} text */
-function parseObject(text) {
-  const value = parseJson("The text", text);
+/**
+ * @param {string} text
+ * @param {string} name
+ */
+export function parseObject(text, name = "The text") {
+  const value = parseJson(name, text);
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw new Error("The JSON must be an object.");
   return /** @type {Values} */ (value);
 }

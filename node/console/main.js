@@ -8,6 +8,7 @@ import { deployments } from "./views/deployments.js";
 import { derived } from "./views/derived.js";
 import { functions } from "./views/functions.js";
 import { jobs } from "./views/jobs.js";
+import { logs } from "./views/logs.js";
 import { overview } from "./views/overview.js";
 import { partitions } from "./views/partitions.js";
 import { tables } from "./views/tables.js";
@@ -18,6 +19,7 @@ const VIEWS = [
   { id: "overview", title: "Overview", render: overview, icon: "M3 12h4l3-8 4 16 3-8h4" },
   { id: "tables", title: "Tables", render: tables, application: true, icon: "M4 5h16v14H4zM4 10h16M10 5v14" },
   { id: "functions", title: "Functions", render: functions, application: true, icon: "m8 7-5 5 5 5m8-10 5 5-5 5M13.5 5l-3 14" },
+  { id: "logs", title: "Logs", render: logs, icon: "M4 6h16M4 10h10M4 14h16M4 18h10" },
   { id: "derived", title: "Derived values", render: derived, application: true, icon: "M3 4h6v5H3zm0 11h6v5H3zm12-5.5h6v5h-6zM9 6.5h3v11H9m3-5.5h3" },
   { id: "jobs", title: "Timers and queues", render: jobs, application: true, icon: "M12 4a8 8 0 1 0 0 16 8 8 0 0 0 0-16m0 4v4l3 2" },
   { id: "partitions", title: "Partitions", render: partitions, icon: "M4 4h7v7H4zm9 0h7v7h-7zM4 13h7v7H4zm9 0h7v7h-7z" },

@@ -90,7 +90,8 @@ export function example(type) {
 }
 
 /** @param {[string, Index]} entry */
-export function describeIndex([name, { on, unique, count, sum = [] }]) {
+export function describeIndex([name, { on, unique, count, sum = [], search }]) {
+  if (search) return `${name}(${on.join(", ")}) · searches ${search.fields.map(([field]) => field).join(", ")}`;
   const sums = [sum].flat().map((field) => `sum of ${field}`);
   return [`${name}(${on.join(", ")})`, unique && "unique", (count || sums.length > 0) && "counted", ...sums].filter(Boolean).join(" · ");
 }

@@ -21,6 +21,7 @@ export interface Index {
   unique?: boolean;
   count?: boolean;
   sum?: string | string[];
+  search?: { fields: [string, number][] };
 }
 
 export interface Table {
@@ -35,18 +36,31 @@ export interface Derived {
 }
 
 export interface Callable {
-  kind: "query" | "mutation";
+  kind: "query" | "mutation" | "action";
   args?: FieldType;
   returns?: FieldType;
   errors?: Record<string, number>;
   allow?: "anyone" | "users" | "rule";
   internal?: boolean;
+  /** The time limit of an action. */
+  timeoutMs?: number;
+}
+
+/** The claims of an end user's token. */
+export type Claims = Values & { sub: string };
+
+/** A condition of `__tables.page`. Without a value, it compares with an absent field. */
+export interface Condition {
+  field: string;
+  op: "eq" | "ne" | "gt" | "gte" | "lt" | "lte" | "contains";
+  value?: unknown;
 }
 
 export interface Manifest {
   tables: Record<string, Table>;
   derived?: Record<string, Derived>;
   functions: Record<string, Callable>;
+  actions?: Record<string, Omit<Callable, "kind"> & { endpoint?: boolean }>;
 }
 
 export interface Deployment {
@@ -200,6 +214,28 @@ export interface Job {
   attempts: number;
   token: number | null;
   error: string | null;
+}
+
+export interface LoggedCall {
+  atMs: number;
+  node: string;
+  partition: string;
+  kind: string;
+  function: string;
+  requestId: string | null;
+  traceId: string | null;
+  durationMs: number;
+  rowsRead: number;
+  cached: boolean;
+  error: { code: string; message: string } | null;
+  console: { level: string; text: string }[];
+}
+
+export interface LogPage {
+  calls: LoggedCall[];
+  cursor: string;
+  dropped: number;
+  unreachable: string[];
 }
 
 /** What a view is rendered from. */

@@ -15,6 +15,8 @@ export interface Type<Value> {
   optional(): OptionalType<Value>;
   /** May be left out or null in input, and then has this value. */
   default(value: Exclude<Value, undefined>): DefaultType<Exclude<Value, undefined>>;
+  /** Renames a field of a table. Older rows read under the new name at once, and are then rewritten. */
+  renamedFrom(name: string): this;
   readonly spec: object;
 }
 /** A type that also accepts other input, such as a `Date` for a time. */
@@ -64,7 +66,13 @@ export type InputOf<F extends Fields> = {
 
 export const t: {
   /** The id of a row in the given table. Whether the row exists is not checked. */
-  id<Name extends string>(table: Name | Table<Name, any, any>): Type<Id<Name>>;
+  id<Name extends string>(
+    table: Name | Table<Name, any, any>,
+    options?: {
+      /** What deleting that row does to this one. `clear` needs an optional field or a list. */
+      onDelete: "restrict" | "cascade" | "clear";
+    },
+  ): Type<Id<Name>>;
   /** A string of at most `max` UTF-16 code units. */
   text(max?: number): Type<string>;
   /** An integer from `min` to `max` inclusive, within ±(2^53 - 1). */
@@ -94,7 +102,7 @@ export const t: {
   optional<Value>(type: Type<Value>): OptionalType<Value>;
 };
 
-/** The fields of an ordered index. `id` is implicitly the last field. */
+/** The fields of an ordered index, where `id` is implicitly the last, or of a text index. */
 export type Index<F extends Fields> =
   | readonly (keyof F & string)[]
   | {
@@ -105,6 +113,12 @@ export type Index<F extends Fields> =
       readonly count?: boolean;
       /** Maintains `count()` and the `sum()` of these fields for every prefix. */
       readonly sum?: readonly (keyof F & string)[];
+    }
+  | {
+      /** The text fields to search, or their weights from 1 to 100. */
+      readonly search: readonly (keyof F & string)[] | { readonly [K in keyof F]?: number };
+      /** Fields that every search must give a value for. */
+      readonly on?: readonly (keyof F & string)[];
     };
 
 /** A declared table. */
@@ -186,6 +200,22 @@ export interface Reader<R = any> {
 export interface IndexReader<R = any, On extends PropertyKey = string> {
   range(where?: Where<R, On>): Range<R>;
 }
+/** The lazy results of a search, best first. A page can be short and still have a cursor. */
+export interface Search<R = any> extends Iterable<R>, Pick<Range<R>, "first" | "all" | "page"> {
+  /** At most `n` rows. */
+  take(n: number): Search<R>;
+}
+type Equal<R, K> = FieldOf<R, K> | null;
+/** A text index in a query or mutation. */
+export interface TextReader<R = any, On extends PropertyKey = never> {
+  /** The rows that contain every word, and whose fields have these values. The last word is a prefix. */
+  search(
+    text: string,
+    ...where: [On] extends [never]
+      ? [where?: { [K in Exclude<keyof R, "id">]?: Equal<R, K> }]
+      : [where: { [K in On]: Equal<R, K> } & { [K in Exclude<keyof R, "id">]?: Equal<R, K> }]
+  ): Search<R>;
+}
 /** A table in a mutation. */
 export interface Writer<R = any, Input = Without<R, "id">> extends Reader<R> {
   /** Inserts a row and returns its id. */
@@ -194,7 +224,7 @@ export interface Writer<R = any, Input = Without<R, "id">> extends Reader<R> {
   patch(id: string, changes: Partial<Input>): void;
   /** Replaces all fields. Throws if the row does not exist. */
   replace(id: string, row: Input): void;
-  /** Deletes a row and returns whether it existed. */
+  /** Deletes a row, applies the `onDelete` rules that refer to it, and returns whether it existed. */
   delete(id: string): boolean;
 }
 
@@ -219,7 +249,11 @@ export interface Derived<Name extends string, K extends Fields, V, Index extends
  */
 export interface Schema {}
 
-type Indexes<R, I> = { readonly [X in keyof I]: IndexReader<R, On<I[X]> | "id"> };
+type Indexes<R, I> = {
+  readonly [X in keyof I]: I[X] extends { readonly search: object }
+    ? TextReader<R, On<I[X]>>
+    : IndexReader<R, On<I[X]> | "id">;
+};
 type Reading<T> = T extends Table<infer Name, infer F, infer I>
   ? Reader<Row<F, Name>> & Indexes<Row<F, Name>, I>
   : never;
@@ -330,7 +364,7 @@ export interface User {
   readonly claims: Readonly<Record<string, unknown>>;
 }
 
-/** The origin of a call. `service` covers the client token, the admin token and timers. */
+/** The origin of a call. `service` covers the client token, the admin token, timers and actions. */
 export type Caller =
   | User
   | { readonly kind: "anonymous" | "service"; readonly id: null; readonly claims: User["claims"] };
@@ -373,7 +407,7 @@ export interface Definition<A extends Fields, R> {
 }
 
 /** A declared function; export it under its name. */
-export interface Declared<Kind extends "query" | "mutation", Args = any, Result = any> {
+export interface Declared<Kind extends "query" | "mutation" | "action", Args = any, Result = any> {
   /** Type information for `connect<typeof app>`. It does not exist at run time. */
   readonly "~types"?: { kind: Kind; args: Args; result: Result };
 }
@@ -395,7 +429,99 @@ export function mutation<A extends Fields = {}, R = unknown>(
 ): Declared<"mutation", InputOf<A>, R>;
 export function mutation<R>(handler: (tx: Tx, args: any) => R): Declared<"mutation", any, R>;
 
-/** How failed timers, cron runs and messages are retried. */
+/**
+ * Declares a migration. Once a deployment adds it, `handler` runs for each row that the table has
+ * then, once in every partition. It returns the fields to change, as for `patch`, or nothing.
+ */
+export function migration<Name extends string, F extends Fields>(
+  name: string,
+  table: Table<Name, F, any>,
+  // biome-ignore lint/suspicious/noConfusingVoidType: a handler may have no return statement
+  handler: (row: Row<F, Name>, tx: Tx) => Partial<InputOf<F>> | null | undefined | void,
+): { readonly name: string };
+
+/** Arguments may be omitted if none is required. */
+type ArgsAnd<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];
+
+/** The context of an action or an endpoint. Its calls run as the service, so no `allow` rule applies to them. */
+export interface Context {
+  /** The caller of an action. It is `service` for a scheduled one, and `anonymous` in an endpoint. */
+  readonly caller: Caller;
+  readonly partition: string;
+  /** The job of a scheduled action. Its id is the same in every attempt, and unique in the partition. */
+  readonly job: { readonly id: string; readonly attempt: number } | null;
+  /** Runs an exported query, which sees every earlier write. `partition` needs `managesPartitions`. */
+  query<A, R>(query: Declared<"query", A, R>, ...rest: ArgsAnd<NoInfer<A>, { partition?: string }>): Promise<R>;
+  /** Runs an exported mutation. Calls of it with the same `key` take effect once, and share a result. */
+  mutation<A, R>(
+    mutation: Declared<"mutation", A, R>,
+    ...rest: ArgsAnd<NoInfer<A>, { partition?: string; key?: string }>
+  ): Promise<R>;
+  /** Creates a partition, and returns false if it already exists. It needs `managesPartitions`. */
+  createPartition(
+    name: string,
+    options?: { quota?: { storedBytes?: number; callsPerSecond?: number; watches?: number } },
+  ): Promise<boolean>;
+  /** The user whose token a request carries; null unless it is valid and grants this partition. */
+  authenticate(request: Request, options?: { anyPartition?: boolean }): Promise<User | null>;
+}
+
+/** The options that actions and endpoints share. */
+export interface RunOptions {
+  /** The time limit of one run; 30,000 by default, and at most 600,000. */
+  timeoutMs?: number;
+  /** Lets it create partitions, and call functions in any partition. */
+  managesPartitions?: boolean;
+}
+
+/** A declared action; export it under its name. */
+export interface Action<Args = any, Result = any> extends Declared<"action", Args, Result> {
+  /** Runs it after this mutation commits, at least once. Returns the id of its job. */
+  schedule(tx: Tx, ...rest: ArgsAnd<Args, { afterMs?: number; at?: number | Date; key?: string; replace?: boolean }>): string;
+  /** Deletes a job by its key or id, and returns whether there was one. A running action stops soon after. */
+  cancel(tx: Tx, keyOrId: string): boolean;
+  /** A job that is waiting, running or failed. */
+  get(db: Db | Tx, keyOrId: string): Job<Args> | null;
+}
+
+/** Declares an action: an async function that runs outside any transaction, and may `fetch`. */
+export function action<A extends Fields = {}, R = unknown>(
+  definition: Omit<Definition<A, R>, "allow"> &
+    RunOptions &
+    RetryOptions & {
+      /** The end users who may call it; none by default. The rule cannot read the database. */
+      allow?: "anyone" | "users" | ((caller: User, args: ObjectOf<A>) => boolean);
+    },
+  handler: (ctx: Context, args: ObjectOf<A>) => R | Promise<R>,
+): Action<InputOf<A>, R>;
+export function action<R>(handler: (ctx: Context, args: any) => R | Promise<R>): Action<any, R>;
+
+/** The function of an HTTP endpoint. */
+export type Handler = (ctx: Context, request: Request) => Response | Promise<Response>;
+/** A declared HTTP endpoint; export it under its name. */
+export interface Endpoint {
+  readonly handler: Handler;
+}
+
+/** Declares an HTTP endpoint at `/v1/p/PARTITION/http/NAME`. Anyone can call it. */
+export function endpoint(options: RunOptions, handler: Handler): Endpoint;
+export function endpoint(handler: Handler): Endpoint;
+
+/** A declared secret or variable. */
+export interface Setting<Value> {
+  readonly name: string;
+  /** Its current value. Only actions and endpoints can read it. */
+  get(ctx: Context): Value;
+}
+
+/** Declares a secret. A deployment fails if it has no value, and logs show `[secret]` in its place. */
+export function secret(name: string, options?: { optional?: false }): Setting<string>;
+export function secret(name: string, options: { optional: boolean }): Setting<string | undefined>;
+/** Declares a variable. A deployment fails if it has no value and no default. */
+export function variable(name: string, options?: { default?: string; optional?: false }): Setting<string>;
+export function variable(name: string, options: { optional: boolean }): Setting<string | undefined>;
+
+/** How failed timers, cron runs, messages and scheduled actions are retried. */
 export interface RetryOptions {
   /** Attempts before the job is marked as failed; 10 by default. */
   attempts?: number;

@@ -1,13 +1,17 @@
 // The module `@flower/sdk`: declarations only. The node reads them when it loads a bundle;
 // nothing here touches data.
 
+import { actionDeclarations } from "./actions.js";
 import { jobDeclarations, LEASE } from "./jobs.js";
+import { fieldRules, textIndex } from "./schema.js";
 
 const KIND = Symbol.for("flower.kind");
 const declaredTables = [];
 const declaredValues = [];
 const declaredFunctions = [];
 const declaredJobs = [];
+const declaredVariables = [];
+const declaredMigrations = [];
 // Ignored arguments and options. They fail a new deployment, but a stored bundle still loads.
 const problems = [];
 let sealed = false;
@@ -54,7 +58,7 @@ class Type {
     checkArity(".optional()", args, 0, "use .default(value) for a default");
     if (this.spec.type === "optional") return this;
     const wrong = this.spec.type === "default" ? "a type with a default is already optional" : undefined;
-    return new Type({ type: "optional", inner: this.spec }, this.wrong ?? wrong);
+    return new Type({ type: "optional", inner: this.spec, renamedFrom: this.spec.renamedFrom }, this.wrong ?? wrong);
   }
   default(...args) {
     checkArity(".default(value)", args, 1);
@@ -63,7 +67,13 @@ class Type {
     });
     const wrong = json === undefined || json === "null" ? NO_DEFAULT : undefined;
     const inner = this.spec.inner ?? this.spec;
-    return new Type({ type: "default", inner, value: JSON.parse(json ?? "null") }, this.wrong ?? wrong);
+    const value = JSON.parse(json ?? "null");
+    return new Type({ type: "default", inner, value, renamedFrom: this.spec.renamedFrom }, this.wrong ?? wrong);
+  }
+  renamedFrom(...args) {
+    checkArity(".renamedFrom(name)", args, 1);
+    const wrong = typeof args[0] === "string" ? undefined : ".renamedFrom(name) takes the field's former name";
+    return new Type({ ...this.spec, renamedFrom: args[0] }, this.wrong ?? wrong);
   }
 }
 
@@ -141,9 +151,18 @@ function unionOf(...types) {
   return new Type({ type: "union", members: members.map((member) => member.spec) }, wrong);
 }
 
+function idOf(table, options, ...rest) {
+  const hasRule = isObject(options) && "onDelete" in options;
+  checkArity("t.id(table)", hasRule ? [table, ...rest] : [...arguments], 1);
+  const { onDelete, ...unknown } = hasRule ? options : {};
+  const fits = !hasRule || (["restrict", "cascade", "clear"].includes(onDelete) && Object.keys(unknown).length === 0);
+  const wrong = 't.id(table, options) takes { onDelete: "restrict", "cascade" or "clear" }';
+  return given({ type: "id", table: String(table?.name ?? table), onDelete }, fits ? undefined : wrong);
+}
+
 /** Types of fields, arguments and results. */
 export const t = Object.freeze({
-  id: checked("t.id(table)", (table) => given({ type: "id", table: String(table?.name ?? table) })),
+  id: idOf,
   text: checked("t.text(max)", textOf, "check a minimum length in the handler"),
   int: checked("t.int(min, max)", intOf),
   number: checked(
@@ -167,6 +186,11 @@ function indexesOf(name, indexes) {
   for (const index of Object.keys(indexes ?? {})) {
     const declared = indexes[index];
     const where = `index ${index} of table ${name}`;
+    if (isObject(declared) && declared.search !== undefined) {
+      refuseUnknown(declared, ["search", "on"], where);
+      out[index] = textIndex(declared, where);
+      continue;
+    }
     const { on: _, unique = false, count = false, sum = [], ...unknown } = isObject(declared) ? declared : {};
     for (const key of Object.keys(unknown)) {
       problems.push(`${where} has an unknown option '${key}'; expected on, unique, count or sum`);
@@ -199,12 +223,18 @@ export function table(name, fields, options = {}) {
   checkArity(`table("${name}", fields, options)`, [...arguments], 3);
   checkPlain(options, `the options of table ${name}`);
   checkPlain(options.indexes, `the indexes of table ${name}`);
+  const specs = fieldsOf(fields, `the fields of table ${name}`);
   const declared = Object.freeze({
     [KIND]: "table",
     name,
-    fields: fieldsOf(fields, `the fields of table ${name}`),
+    fields: specs,
     indexes: indexesOf(name, options.indexes),
+    ...fieldRules(name, specs),
   });
+  // Rewriting a row stores it under the new name.
+  for (const [field, former] of Object.entries(declared.renamed)) {
+    declaredMigrations.push({ name: `rename:${name}.${former}:${field}`, table: name, handler: () => ({}) });
+  }
   declaredTables.push(declared);
   return declared;
 }
@@ -270,6 +300,19 @@ function accessOf(kind, { allow, internal = false }) {
   return { allow: typeof allow === "function" ? "rule" : allow, internal };
 }
 
+function signatureOf(kind, definition) {
+  const { args, returns, errors } = definition;
+  checkPlain(errors, `the errors of a ${kind}`);
+  if (args instanceof Type && args.wrong !== undefined && !sealed) problems.push(`args: ${args.wrong}`);
+  const spec = { errors: { ...errors }, ...accessOf(kind, definition) };
+  if (args !== undefined) {
+    spec.args =
+      args instanceof Type ? args.spec : { type: "record", fields: fieldsOf(args, "args") };
+  }
+  if (returns !== undefined) spec.returns = specOf(returns, "returns");
+  return spec;
+}
+
 function declareFunction(kind, definition, handler) {
   if (typeof definition === "function" && handler === undefined) {
     handler = definition;
@@ -280,18 +323,11 @@ function declareFunction(kind, definition, handler) {
   }
   const own = kind === "mutation" ? ["retentionMs"] : [];
   refuseUnknown(definition, ["args", "returns", "errors", "allow", "internal", ...own], kind);
-  const { args, returns, errors, allow, retentionMs } = definition;
+  const { allow, retentionMs } = definition;
   if (retentionMs !== undefined && !(Number.isSafeInteger(retentionMs) && retentionMs >= 1000)) {
     throw new TypeError("mutation: retentionMs must be a whole number of milliseconds, at least 1000");
   }
-  checkPlain(errors, `the errors of a ${kind}`);
-  if (args instanceof Type && args.wrong !== undefined && !sealed) problems.push(`args: ${args.wrong}`);
-  const spec = { kind, errors: { ...errors }, retentionMs, ...accessOf(kind, definition) };
-  if (args !== undefined) {
-    spec.args =
-      args instanceof Type ? args.spec : { type: "record", fields: fieldsOf(args, "args") };
-  }
-  if (returns !== undefined) spec.returns = specOf(returns, "returns");
+  const spec = { kind, retentionMs, ...signatureOf(kind, definition) };
   const made = Object.freeze({ [KIND]: kind, spec: Object.freeze(spec), handler, allow });
   if (!sealed) declaredFunctions.push(made);
   return made;
@@ -321,6 +357,29 @@ export const { timer, cron, queue } = jobDeclarations({
     declaredJobs.push(job);
   },
 });
+
+/** Declare actions, HTTP endpoints, and the settings that they read. */
+export const { action, endpoint, secret, variable } = actionDeclarations({
+  refuseUnknown,
+  signatureOf,
+  register(made, where) {
+    if (sealed) throw new TypeError(`${where} must be declared at the top level of the module`);
+    (made.handler ? declaredFunctions : declaredVariables).push(made);
+  },
+});
+
+/** Declares a migration: `(row, tx) => changes` runs once for each existing row, in every partition. */
+export function migration(name, table, handler) {
+  if (typeof name !== "string" || typeof handler !== "function" || arguments.length !== 3) {
+    throw new TypeError("expected migration(name, table, (row, tx) => changes)");
+  }
+  if (!/^[A-Za-z][\w-]{0,63}$/.test(name)) {
+    throw new TypeError("migration(name, …): use at most 64 letters, digits, hyphens and underscores, starting with a letter");
+  }
+  if (sealed) throw new TypeError(`migration ${name} must be declared at the top level of the module`);
+  declaredMigrations.push({ name, table: String(table?.name ?? table), handler });
+  return Object.freeze({ name });
+}
 
 class Fault extends Error {
   constructor(code, { data, message } = {}) {
@@ -359,6 +418,8 @@ export function declared() {
     values: declaredValues,
     functions: declaredFunctions,
     jobs: declaredJobs,
+    variables: declaredVariables,
+    migrations: declaredMigrations,
     problems,
   };
 }

@@ -252,6 +252,7 @@ reasons! {
     // Backups
     BackupInvalid,
     EndUsersInvalid,
+    EgressInvalid,
     Archived,
     WaitingForSnapshot,
     ArchivingFailed,
@@ -316,6 +317,7 @@ impl Reason {
                 | Self::TlsInvalid
                 | Self::BackupInvalid
                 | Self::EndUsersInvalid
+                | Self::EgressInvalid
         )
     }
     /// Whether this is a routine reason to wait.

@@ -25,8 +25,8 @@ pub mod status;
 
 pub use pod::{EnvVar, Pod, Resources};
 pub use settings::{
-    App, Auth, Bundle, Cache, CacheMode, ConfigMapKey, Monitoring, Receipts, Service, ServiceType,
-    Snapshot, Storage, VolumeClaims, WhenDeleted,
+    App, Auth, Bundle, Cache, CacheMode, ConfigMapKey, Egress, EnvSource, LocalName, Monitoring,
+    Receipts, Service, ServiceType, Snapshot, Storage, VolumeClaims, WhenDeleted,
 };
 pub use status::FlowerClusterStatus;
 

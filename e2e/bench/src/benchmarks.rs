@@ -11,9 +11,11 @@ pub mod latency;
 mod partitions;
 mod pgbench;
 mod scale;
+mod search;
 pub mod table;
 mod tls;
 mod totals;
+mod traceparent;
 mod upkeep;
 mod watches;
 
@@ -62,6 +64,10 @@ pub enum Name {
     TpcB,
     /// The cost of receipts, deployments and metrics scrapes in small and large databases
     Upkeep,
+    /// Text search in 10,000 and 1,000,000 rows beside PostgreSQL
+    Search,
+    /// The cost of a traceparent header while tracing is off
+    Traceparent,
     /// 500,000 and 5,000,000 orders under a 512 MiB limit; runs only when named
     Scale,
     /// Check the counts in budgets.json; needs the count-allocations feature
@@ -93,6 +99,8 @@ impl Name {
             Self::Budgets => budgets::checks(all)?,
             Self::Accounts | Self::TpcB => pgbench::checks(all),
             Self::Upkeep => upkeep::checks(all),
+            Self::Search => search::checks(all),
+            Self::Traceparent => traceparent::checks(all),
             Self::Scale => scale::checks(all),
             Self::Watches => watches::checks(all),
             Self::Allocator => Vec::new(),
@@ -120,6 +128,8 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Accounts => pgbench::accounts(options, &mut samples).await?,
         Name::TpcB => pgbench::tpc_b(options, &mut samples).await?,
         Name::Upkeep => upkeep::run(options, &mut samples).await?,
+        Name::Search => search::run(options, &mut samples).await?,
+        Name::Traceparent => traceparent::run(options, &mut samples).await?,
         Name::Scale => scale::run(options, &mut samples).await?,
         Name::Budgets => budgets::run(options, &mut samples).await?,
     }

@@ -268,6 +268,8 @@ pub enum Client {
     Flower(Http),
     /// The same, sent to each key's partition.
     Sharded(Http, Arc<[Shard]>),
+    /// Local lookups with a sampled `traceparent` header.
+    Traced(Http),
     /// The transactions of pgbench.
     Bank(bank::Teller),
     /// Prepared statements.
@@ -290,6 +292,7 @@ impl Client {
                     .call(http, call)
                     .await
             }
+            Self::Traced(http) => flower::traced_lookup(http, call).await,
             Self::Bank(teller) => teller.call(call).await,
             Self::Postgres(session) => session.call(call).await,
             Self::Etcd(http) => etcd::call(http, call).await,

@@ -84,6 +84,20 @@ pub const SOURCE: Target = Target {
     },
 };
 
+/// A `.env` file, and a list of the private destinations that actions may fetch.
+pub const SETTINGS: Target = Target {
+    name: "settings",
+    seeds: || {
+        let dotenv = "# c\nexport A=1 # d\r\nB=\"x\\n\ny\"\nC='z'\n";
+        vec![dotenv.into(), "10.0.0.0/8, ::1, *.svc, mail".into()]
+    },
+    run: |input| {
+        let text = String::from_utf8_lossy(input);
+        flower_api::dotenv::parse(&text).is_ok()
+            | text.parse::<flower_api::egress::Policy>().is_ok()
+    },
+};
+
 const FRAME_END: &[u8] = b"\xffEND";
 
 fn sealed(content: &[u8]) -> Vec<u8> {
@@ -185,6 +199,7 @@ fn import(input: &[u8]) -> bool {
         revision: Revision(9),
         trimmed_ms: None,
         cells: false,
+        migrations: Default::default(),
     };
     let mut mark = Mark::begin("fuzz", &header);
     database::with(|db| match import::only_roots(&lines) {

@@ -16,7 +16,7 @@ pub struct Target {
 }
 
 /// Every target.
-pub const TARGETS: [Target; 8] = [
+pub const TARGETS: [Target; 9] = [
     values::ARGUMENTS,
     values::RESULTS,
     decoders::RECORDS,
@@ -25,6 +25,7 @@ pub const TARGETS: [Target; 8] = [
     decoders::BLOCK,
     decoders::IMPORT,
     decoders::SOURCE,
+    decoders::SETTINGS,
 ];
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 // Written by generate.mjs from a released commit. Never remove a name.
 items!(flower_api { ClusterId GroupId MemberId PartitionId Revision TELL_HEADERS access admin backup capacity explain export features ids jobs limits manifest partitions plain ports report sizing staging tls tokens transport watch wire });
 items!(flower_api::access { Allow Caller IDENTITY_NEEDED RATE_LIMITED TOKEN_EXPIRED forbidden unauthenticated });
-variants!(flower_api::access::Caller { E::Service | E::Admin | E::Anonymous | E::User {0: _} | E::AnyUser });
+variants!(flower_api::access::Caller { E::Service | E::Admin | E::Anonymous | E::User {0: _} | E::AnyUser | _ }); // Extended in 0.2.0.
 members!(flower_api::access::Caller { claims denial });
 variants!(flower_api::access::Allow { E::Anyone | E::Users | E::Rule });
 items!(flower_api::admin { ActiveDeployment AddLearner AdminApi AdminError Bootstrap Deploy Deployed Done Endpoint Fence Fork OfMember Recover Survey SurveyedMember code path });
@@ -55,7 +55,7 @@ fields!(flower_api::explain::Budget { what: _, used: _, limit: _, setting: _ });
 fields!(flower_api::explain::QueryExplained { revision: _, result_bytes: _, problem: _, micros: _, budgets: _, volatile: _, reads: _, more_reads: _ });
 items!(flower_api::export { Bundle Cell Counts End Ended FORMAT GivenUp Header Import Imported Line PAGE_BYTES Receipt Root Row Step });
 variants!(flower_api::export::Line { E::Header {0: _} | E::Bundle {0: _} | E::Row {0: _} | E::Receipt {0: _} | E::Root {0: _} | E::Cell {0: _} | E::End {0: _} | E::GivenUp {0: _} });
-fields!(flower_api::export::Header { format: _, program: _, cluster: _, group: _, revision: _, trimmed_ms: _, cells: _ });
+fields!(flower_api::export::Header { format: _, program: _, cluster: _, group: _, revision: _, trimmed_ms: _, cells: _, .. }); // Extended in 0.2.0.
 fields!(flower_api::export::Bundle { hash: _, manifest: _, source: _ });
 fields!(flower_api::export::Row { table: _, id: _, version: _, value: _ });
 fields!(flower_api::export::Receipt { subject: _, key: _, mutation: _, fingerprint: _, revision: _, created_ms: _, until_ms: _, ended: _ });
@@ -91,11 +91,11 @@ fields!(flower_api::jobs::Page { jobs: _, next: _ });
 fields!(flower_api::jobs::Changed { count: _, next: _ });
 items!(flower_api::limits { ARGS_BYTES ARGS_VALUES BATCH_BYTES BUILD_BYTES_READ BUILD_CELLS BUILD_GAS BUILD_PATCH_BYTES BUILD_RANGES BUILD_ROWS_READ BUILD_WALL_MS BUNDLE_BYTES BYTES_READ CELLS CHECKPOINT_BYTES CHECKPOINT_MS CLIENT_STALL_MS CONFIG_MAP_BUNDLE_BYTES CONNECTIONS FRAME_BYTES GAS GIB HEAP_BYTES HEIGHT INDEXES INDEX_FIELDS KEY_BYTES KEY_CHARS KEY_FIELDS KIB MIB PATCH_BYTES PEER_MESSAGE_BYTES QUERY_CACHE_BYTES QUEUE RANGES READY_LAG_MS RECEIPT_RESULT_BYTES RECEIPT_RETENTION RECEIPT_RETENTION_MS RECENT_BYTES RECORD_BYTES RESERVE_BYTES RESERVE_PERCENT RESULT_BYTES ROWS_READ ROWS_WRITTEN SNAPSHOT_AFTER_LOG SNAPSHOT_AFTER_LOG_BYTES STACK_BYTES TABLES UNREAD_BYTES WALL_MS WATCHES WATCH_HEARTBEAT_MS WATCH_OPENS WATCH_QUERIES WATCH_STEP_BYTES parse_bytes reserve });
 items!(flower_api::manifest { Derived FieldType Function FunctionKind Index Manifest Materialize OnError Table });
-fields!(flower_api::manifest::Manifest { tables: _, derived: _, functions: _, jobs: _ });
+fields!(flower_api::manifest::Manifest { tables: _, derived: _, functions: _, jobs: _, .. }); // Extended in 0.2.0.
 members!(flower_api::manifest::Manifest { feature_level });
-fields!(flower_api::manifest::Table { fields: _, indexes: _ });
+fields!(flower_api::manifest::Table { fields: _, indexes: _, .. }); // Extended in 0.2.0.
 members!(flower_api::manifest::Table { field lists_in });
-fields!(flower_api::manifest::Index { on: _, unique: _, count: _, sum: _ });
+fields!(flower_api::manifest::Index { on: _, unique: _, count: _, sum: _, .. }); // Extended in 0.2.0.
 members!(flower_api::manifest::Index { has_totals });
 fields!(flower_api::manifest::Derived { key: _, value: _, materialize: _, index: _, on_error: _, .. }); // Extended in 0.2.0.
 members!(flower_api::manifest::Derived { home });

@@ -30,6 +30,8 @@ pub enum Caller {
     User(Arc<str>),
     /// All end users at once, in a shared evaluation.
     AnyUser,
+    /// An action or an HTTP endpoint of the application.
+    Action,
 }
 
 /// The end users who may call a function.
@@ -64,7 +66,7 @@ impl Caller {
             (Self::Service, _) if internal => Some(forbidden(format!(
                 "'{name}' is internal; call it with the admin token, as the console does"
             ))),
-            (Self::Service | Self::Admin, _) | (_, Some(Allow::Anyone)) => None,
+            (Self::Service | Self::Admin | Self::Action, _) | (_, Some(Allow::Anyone)) => None,
             (Self::Anonymous, _) => Some(unauthenticated(format!(
                 "no function '{name:.64}' allows anonymous callers; send a token in the header 'Authorization: Bearer <token>'"
             ))),

@@ -3,6 +3,8 @@
 //! An export is NDJSON: a header, the bundle, rows by table, receipts, roots, optionally cells, and
 //! a trailer with the counts and a checksum of all earlier lines.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
@@ -10,6 +12,7 @@ use crate::{
     admin::Fence,
     ids::{ClusterId, GroupId, Revision},
     manifest::Manifest,
+    migrations::Progress,
     wire::Problem,
 };
 
@@ -62,6 +65,9 @@ pub struct Header {
     /// Whether it holds the stored cells.
     #[serde(default)]
     pub cells: bool,
+    /// The progress of the migrations that have started, by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub migrations: BTreeMap<String, Progress>,
 }
 
 /// The active application; there is none without rows.

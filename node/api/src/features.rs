@@ -17,7 +17,8 @@ impl FeatureLevel {
     /// Access rules, staged deployments, and the extended index and field types.
     pub const APPLICATIONS: Self = Self(3);
     /// Quotas, restores of single partitions, canaries, the removal of groups, versions of derived
-    /// values, and the retention of a mutation's receipts.
+    /// values, the retention of a mutation's receipts, actions, text indexes, migrations and
+    /// delete rules.
     pub const TENANTS: Self = Self(4);
     /// The highest level that this build supports.
     pub const SUPPORTED: Self = Self::TENANTS;
@@ -30,7 +31,7 @@ impl fmt::Display for FeatureLevel {
             Self::JOBS => f.write_str(" (timers and queues)"),
             Self::PARTITIONS => f.write_str(" (partitions and groups)"),
             Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
-            Self::TENANTS => f.write_str(" (tenant operations, versions and retention)"),
+            Self::TENANTS => f.write_str(" (tenant operations, actions, search and migrations)"),
             _ => Ok(()),
         }
     }

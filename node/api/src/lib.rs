@@ -3,17 +3,22 @@
 #![forbid(unsafe_code)]
 
 pub mod access;
+pub mod actions;
 pub mod admin;
 pub mod backup;
 pub mod capacity;
 pub mod clock;
+pub mod dotenv;
+pub mod egress;
 pub mod explain;
 pub mod export;
 pub mod features;
 pub mod ids;
 pub mod jobs;
 pub mod limits;
+pub mod logs;
 pub mod manifest;
+pub mod migrations;
 pub mod partitions;
 pub mod plain;
 pub mod ports;

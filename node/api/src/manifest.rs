@@ -6,7 +6,13 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{access::Allow, features::FeatureLevel, jobs::Declaration};
+use crate::{
+    access::Allow,
+    actions::{Action, Variable},
+    features::FeatureLevel,
+    jobs::Declaration,
+    migrations::Migration,
+};
 
 /// The declarations of a bundle.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -22,6 +28,15 @@ pub struct Manifest {
     /// Timers, cron schedules and queues by name. Their hidden tables are in `tables`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub jobs: BTreeMap<String, Declaration>,
+    /// Actions and HTTP endpoints by name. Each action also has a queue in `jobs`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub actions: BTreeMap<String, Action>,
+    /// Variables and secrets by name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub variables: BTreeMap<String, Variable>,
+    /// Migrations, in the order in which they run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub migrations: Vec<Migration>,
 }
 
 impl Manifest {
@@ -32,6 +47,11 @@ impl Manifest {
                 .functions
                 .values()
                 .any(|one| one.retention_ms.is_some())
+            || !(self.actions.is_empty() && self.variables.is_empty() && self.migrations.is_empty())
+            || self.tables.values().any(|table| {
+                !table.on_delete.is_empty()
+                    || table.indexes.values().any(|index| index.search.is_some())
+            })
         {
             return FeatureLevel::TENANTS;
         }
@@ -69,6 +89,33 @@ pub struct Table {
     pub fields: Vec<(String, FieldType)>,
     /// Indexes by name.
     pub indexes: BTreeMap<String, Index>,
+    /// By field, what happens to a row when the row that the field refers to is deleted.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub on_delete: BTreeMap<String, OnDelete>,
+    /// By field, the former name under which older rows store it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<String, String>,
+}
+
+/// The effect of deleting a row on the rows that refer to it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum OnDelete {
+    /// The deletion fails.
+    Restrict,
+    /// They are deleted too.
+    Cascade,
+    /// They lose the field, or the item of a list.
+    Clear,
+}
+
+/// The searchable fields of a text index.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Search {
+    /// Field names, each with its weight in the ranking.
+    pub fields: Vec<(String, u8)>,
+    /// The version of the tokenizer and the ranking.
+    pub version: u32,
 }
 
 impl Table {
@@ -108,12 +155,22 @@ pub struct Index {
     /// Numeric fields whose sums are maintained for every prefix, along with the count.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub sum: Vec<String>,
+    /// Present in a text index. A search must then give a value for every field of `on`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub search: Option<Search>,
 }
 
 impl Index {
     /// Whether counts or sums are maintained.
     pub fn has_totals(&self) -> bool {
         self.count || !self.sum.is_empty()
+    }
+
+    /// The fields that it sorts by, sums or searches.
+    pub fn fields(&self) -> impl Iterator<Item = &String> {
+        let searched = self.search.iter().flat_map(|search| &search.fields);
+        let searched = searched.map(|(field, _)| field);
+        self.on.iter().chain(&self.sum).chain(searched)
     }
 }
 

@@ -335,6 +335,13 @@ pub fn resplit(
     })
 }
 
+/// The memory of waiting actions: their requests, responses and idle heaps. It comes out of the
+/// headroom, as does the heap of the action that is executing, so a limit that fits an application
+/// without actions also fits one with them.
+pub fn actions_bytes(limit: u64) -> u64 {
+    (limit / 16).clamp(4 * MIB, GIB)
+}
+
 /// The lowest limit, in whole MiB, that [`resplit`] accepts.
 pub fn min_limit(running: &MemoryPlan, policy: CachePolicy, load: Workload) -> u64 {
     let (mut refused, mut accepted) = (0, running.limit_bytes.div_ceil(MIB));

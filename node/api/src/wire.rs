@@ -132,6 +132,7 @@ pub mod code {
     pub const DERIVED_CYCLE: &str = "derived-cycle";
     pub const DERIVED_DEPTH: &str = "derived-depth";
     pub const UNIQUE_VIOLATION: &str = "unique-violation";
+    pub const ROW_REFERENCED: &str = "row-referenced";
     pub const STALE_LEASE: &str = "stale-lease";
     pub const TOO_STALE: &str = "too-stale";
     pub const WATCH_GONE: &str = "watch-gone";

@@ -9,6 +9,7 @@ use flower_api::{
     admin::{ActiveDeployment, AdminError, Done, Endpoint, Recover, Survey, path},
     explain::{AskCell, AskQuery, CellExplained, QueryExplained},
     export::{Import, Imported},
+    logs,
     partitions::path::scoped,
     transport::{AdminRequest, AdminResponse, AdminTransport, Patience},
     wire::ReadClass,
@@ -91,6 +92,31 @@ impl AdminClient {
         self.exchange(at, AdminRequest::get(path::SOURCE))
             .await?
             .decoded(at)
+    }
+
+    /// The calls on all nodes that match a filter.
+    pub(crate) async fn logs(
+        &self,
+        at: &Endpoint,
+        filter: &logs::Filter,
+    ) -> Result<logs::Page, AdminError> {
+        let mut path = format!("{}?failed={}", logs::PATH, filter.failed);
+        for (name, value) in [
+            ("function", &filter.function),
+            ("partition", &filter.partition),
+            ("cursor", &filter.cursor),
+        ] {
+            path.extend(
+                value
+                    .iter()
+                    .map(|value| format!("&{name}={}", super::call::part(value))),
+            );
+        }
+        let api = self.api(at)?;
+        let sent = api
+            .send(Method::GET, &path, &[], Bytes::new(), CHANGE_LIMIT)
+            .await;
+        whole(sent.map_err(|why| unreachable(at, why))?).decoded(at)
     }
 
     /// The inputs of each versioned derived value.

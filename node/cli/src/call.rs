@@ -163,7 +163,7 @@ async fn persist(
 }
 
 /// Encodes a function name as a path segment.
-fn part(name: &str) -> String {
+pub(super) fn part(name: &str) -> String {
     let plain = |b: u8| b.is_ascii_alphanumeric() || b"-_.~".contains(&b);
     name.bytes()
         .map(|b| {
@@ -232,7 +232,7 @@ fn is_kept(answer: &BufferedResponse) -> bool {
     answer.header(header::RESULT) != Some(header::NOT_KEPT)
 }
 
-fn result(answer: &BufferedResponse) -> Result<Value, Failure> {
+pub(super) fn result(answer: &BufferedResponse) -> Result<Value, Failure> {
     let body: &[u8] = if answer.body.is_empty() {
         b"null"
     } else {

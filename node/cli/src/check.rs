@@ -195,12 +195,48 @@ fn print(report: &Report) {
         "  functions: {}",
         names(report.manifest.functions.keys().collect())
     ));
-    for (name, declaration) in &report.manifest.jobs {
-        print::line(format_args!("  {} {name}", declaration.kind));
-    }
+    print_declarations(&report.manifest);
     print_found(&report.found);
     if let Some(against) = &report.against {
         print_against(against, &report.hash);
+    }
+}
+
+fn print_declarations(manifest: &flower_api::manifest::Manifest) {
+    let jobs = manifest
+        .jobs
+        .iter()
+        .filter(|(name, _)| !manifest.actions.contains_key(*name));
+    for (name, declaration) in jobs {
+        print::line(format_args!("  {} {name}", declaration.kind));
+    }
+    for (name, action) in &manifest.actions {
+        let kind = if action.endpoint {
+            "endpoint"
+        } else {
+            "action"
+        };
+        let grant = if action.manages_partitions {
+            " (manages partitions)"
+        } else {
+            ""
+        };
+        print::line(format_args!("  {kind} {name}{grant}"));
+    }
+    for (name, variable) in &manifest.variables {
+        let kind = if variable.secret {
+            "secret"
+        } else {
+            "variable"
+        };
+        let optional = if variable.optional { " (optional)" } else { "" };
+        print::line(format_args!("  {kind} {name}{optional}"));
+    }
+    for migration in &manifest.migrations {
+        print::line(format_args!(
+            "  migration {} on {}",
+            migration.name, migration.table
+        ));
     }
 }
 

@@ -17,7 +17,7 @@ use flower_api::{
     report::{BuildInfo, Lifecycle, Report},
 };
 use flower_server::{
-    config::{BadSettings, Config, Given, ProviderOptions, WriteOptions, unknown_variables},
+    config::{self, BadSettings, Config, Given, ProviderOptions, unknown_variables},
     host::{
         Host,
         cgroup::{Cgroup, memory_limit},
@@ -54,7 +54,7 @@ const NOT_HERE: [&str; 2] = ["FLOWER_AUTH_DIR", "FLOWER_TLS_DIR"];
 const START: Duration = Duration::from_secs(30);
 
 /// The flags of `flower dev` beyond [`DevArgs`].
-#[derive(Debug, Clone, Copy, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct Options {
     #[command(flatten)]
     size: Size,
@@ -62,6 +62,9 @@ pub(crate) struct Options {
     /// advances it by that many milliseconds, and the node exits when the input ends.
     #[arg(long, conflicts_with_all = ["data", "replicas", "groups"])]
     test_clock: bool,
+    /// For tests: send every fetch to this local port, with its URL in the Flower-Fetch-Url header.
+    #[arg(long, value_name = "PORT", requires = "test_clock")]
+    test_fetch: Option<u16>,
 }
 
 /// Runs until Ctrl-C.
@@ -97,7 +100,7 @@ fn start(args: &DevArgs, options: Options, reporter: &Reporter) -> Result<(), St
             (Some(made), path)
         }
     };
-    let (config, given) = settings(&data, args.port, environment(), &Host::default())?;
+    let (config, given) = settings(&data, args, environment(), &Host::default())?;
     if let Some(layout) = layout {
         return runtime()?.block_on(cluster::session(args, layout, &config, reporter));
     }
@@ -110,7 +113,7 @@ fn start(args: &DevArgs, options: Options, reporter: &Reporter) -> Result<(), St
 /// The settings that make this a single local node are fixed. The environment may set the rest.
 fn settings(
     data: &Path,
-    port: u16,
+    &DevArgs { ref app, port, .. }: &DevArgs,
     mut environment: Vec<(String, String)>,
     host: &Host,
 ) -> Result<(Config, Given), String> {
@@ -135,7 +138,7 @@ fn settings(
         ("peer-port", peer),
         ("admin-port", admin),
     ]);
-    let given = fixed.or_environment(&environment).or(defaults(host));
+    let given = fixed.or_environment(&environment).or(defaults(host, app));
     let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
     let config = Config {
         dev: true,
@@ -145,7 +148,7 @@ fn settings(
 }
 
 /// The settings that the environment can override.
-fn defaults(host: &Host) -> [(&'static str, String); 6] {
+fn defaults(host: &Host, app: &Path) -> [(&'static str, String); 8] {
     let cgroup = Cgroup::find(host);
     let limit = memory_limit(host, cgroup.as_ref()).map_or(MEMORY_BYTES, |(limit, _)| limit);
     [
@@ -155,7 +158,18 @@ fn defaults(host: &Host) -> [(&'static str, String); 6] {
         ("cors-origins", ORIGINS.to_owned()),
         ("error-details", "on".to_owned()),
         ("stop-grace-ms", "0".to_owned()),
+        ("egress-allow", "127.0.0.0/8,::1".to_owned()),
+        ("app-env", env_file(app).display().to_string()),
     ]
+}
+
+/// The `.env` file beside the nearest `package.json`, or else beside the application.
+fn env_file(app: &Path) -> PathBuf {
+    let app = std::path::absolute(app).unwrap_or_else(|_| app.to_owned());
+    let project = app
+        .ancestors()
+        .find(|dir| dir.join("package.json").is_file());
+    project.or(app.parent()).unwrap_or(&app).join(".env")
 }
 
 /// Checks the ports first, because a node's own error would name flags that `dev` does not have.
@@ -195,7 +209,10 @@ async fn session(
         .test_clock
         .then(|| TestClock::install(&mut parts.env));
     let tasks = parts.env.tasks.clone();
-    let running = Running::start_with(parts, WriteOptions::of(given))
+    let mut node_options = config::Options::of(given);
+    let mock = |port| format!("http://127.0.0.1:{port}/").parse().ok();
+    node_options.app.fetch_mock = options.test_fetch.and_then(mock);
+    let running = Running::start_with(parts, node_options)
         .await
         .map_err(|e| e.to_string())?;
     let work = async {
@@ -382,7 +399,12 @@ mod tests {
     fn with(variables: &[(&str, &str)]) -> Result<Config, String> {
         let pair = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let environment = variables.iter().map(pair).collect();
-        settings(Path::new("/data"), 7800, environment, &Host::default()).map(|(config, _)| config)
+        let args = DevArgs {
+            app: "app.js".into(),
+            data: None,
+            port: 7800,
+        };
+        settings(Path::new("/data"), &args, environment, &Host::default()).map(|(config, _)| config)
     }
 
     #[test]

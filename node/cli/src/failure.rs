@@ -50,6 +50,14 @@ impl Failure {
         }
     }
 
+    /// The outcome is unknown, and there is no key to ask for it.
+    pub(super) fn uncertain(message: impl Into<String>) -> Self {
+        Self {
+            code: exit::UNKNOWN,
+            ..Self::here(message)
+        }
+    }
+
     /// A rejection whose reason has already been printed.
     pub(super) fn already_reported() -> Self {
         Self::refused("")

@@ -1,5 +1,7 @@
 //! `flower timers` and `flower queues`.
 
+mod all_partitions;
+
 use clap::{Args, Subcommand};
 use flower_api::{
     admin::{Endpoint, path},
@@ -12,11 +14,25 @@ use super::{
     Failure, Output, PartitionTarget, admin_client::AdminClient, print, progress::showing,
 };
 
+const SUMMARY_COLUMNS: [&str; 6] = ["NAME", "KIND", "NEXT DUE", "OVERDUE", "PENDING", "FAILED"];
+const JOB_COLUMNS: [&str; 7] = [
+    "ID",
+    "KEY",
+    "STATE",
+    "DUE",
+    "ATTEMPTS",
+    "PAYLOAD",
+    "LAST ERROR",
+];
+
 #[derive(Debug, Args)]
 #[command(mut_args = |arg: clap::Arg| arg.global(true))]
 pub(super) struct JobsArgs {
     #[command(subcommand)]
     action: Option<Action>,
+    /// Apply to every partition instead of one.
+    #[arg(long)]
+    all_partitions: bool,
     #[command(flatten)]
     at: PartitionTarget,
 }
@@ -31,7 +47,7 @@ enum Action {
     Retry(ChangeArgs),
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 struct ListArgs {
     /// The declared name; without it, show a summary of all declarations.
     name: Option<String>,
@@ -49,7 +65,7 @@ struct ListArgs {
     limit: u64,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 struct ChangeArgs {
     /// The declared name.
     name: String,
@@ -57,7 +73,7 @@ struct ChangeArgs {
     which: Which,
 }
 
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = false)]
 struct Which {
     /// The job with this id.
@@ -82,16 +98,16 @@ fn filter(id: Option<String>, key: Option<String>, failed: bool) -> Filter {
 /// Runs a command for `kind`. Timers include cron schedules.
 pub(super) async fn jobs(kind: Kind, args: JobsArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
-    let request = client.exchange(&at, AdminRequest::get(path::JOBS));
-    let mut declared: Vec<Summary> = showing("querying the node", request).await?.decoded(&at)?;
-    declared.retain(|one| (one.declaration.kind == Kind::Queue) == (kind == Kind::Queue));
-    let session = Session {
-        client,
-        at,
-        kind,
-        declared,
-        output,
-    };
+    if args.all_partitions {
+        if let Some(partition) = args.at.chosen() {
+            let why = format!(
+                "--all-partitions contradicts --partition or FLOWER_PARTITION, which is {partition}"
+            );
+            return Err(Failure::here(why));
+        }
+        return all_partitions::run(kind, args.action, (&client, &at), output).await;
+    }
+    let session = showing("querying the node", Session::open(client, at, kind, output)).await?;
     match args.action {
         None => session.summarize(),
         Some(Action::List(args)) => session.list(args).await,
@@ -109,13 +125,48 @@ struct Session {
 }
 
 impl Session {
+    async fn open(
+        client: AdminClient,
+        at: Endpoint,
+        kind: Kind,
+        output: Output,
+    ) -> Result<Self, Failure> {
+        let response = client.exchange(&at, AdminRequest::get(path::JOBS)).await?;
+        let mut declared: Vec<Summary> = response.decoded(&at)?;
+        declared.retain(|one| (one.declaration.kind == Kind::Queue) == (kind == Kind::Queue));
+        Ok(Self {
+            client,
+            at,
+            kind,
+            declared,
+            output,
+        })
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.declared.iter().any(|one| one.name == name)
+    }
+
+    /// Sends a command for each page of a selection, and returns the number of jobs affected.
+    async fn apply(&self, path: &'static str, mut selection: Selection) -> Result<u64, Failure> {
+        let mut count = 0;
+        loop {
+            let changed: Changed = self.post(path, &selection).await?;
+            count += changed.count;
+            selection.after = changed.next;
+            if selection.after.is_none() {
+                return Ok(count);
+            }
+        }
+    }
+
     async fn post<T: DeserializeOwned>(
         &self,
         path: &'static str,
         selection: &Selection,
     ) -> Result<T, Failure> {
         let (kind, name) = (self.kind, &selection.name);
-        if !self.declared.iter().any(|one| one.name == *name) {
+        if !self.has(name) {
             let why =
                 format!("the application has no {kind} '{name}'; `flower {kind}s` lists them");
             return Err(Failure::refused(why));
@@ -135,9 +186,8 @@ impl Session {
                 print::line(format!("No {}s are declared.", self.kind))
             }
             _ => {
-                let head = ["NAME", "KIND", "NEXT DUE", "OVERDUE", "PENDING", "FAILED"];
                 print::line(print::table(
-                    &head,
+                    &SUMMARY_COLUMNS,
                     self.declared.iter().map(summary_row).collect(),
                     3,
                 ));
@@ -161,15 +211,7 @@ impl Session {
         if self.output == Output::Json {
             return print::json(&page);
         }
-        let head = [
-            "ID",
-            "KEY",
-            "STATE",
-            "DUE",
-            "ATTEMPTS",
-            "PAYLOAD",
-            "LAST ERROR",
-        ];
+        let head = JOB_COLUMNS;
         print::line(print::table(
             &head,
             page.jobs.iter().map(job_row).collect(),
@@ -187,37 +229,36 @@ impl Session {
         verb: &str,
         args: ChangeArgs,
     ) -> Result<(), Failure> {
-        let mut selection = Selection {
-            name: args.name,
-            filter: filter(args.which.id, args.which.key, args.which.failed),
-            after: None,
-            limit: None,
-        };
-        let mut count = 0;
-        let pages = async {
-            loop {
-                let changed: Changed = self.post(path, &selection).await?;
-                count += changed.count;
-                selection.after = changed.next;
-                if selection.after.is_none() {
-                    return Ok::<_, Failure>(());
-                }
-            }
-        };
-        showing("updating jobs", pages).await?;
+        let selection = args.selection();
+        let count = showing("updating jobs", self.apply(path, selection.clone())).await?;
         if let (0, Filter::Id(which) | Filter::Key(which)) = (count, &selection.filter) {
             let name = &selection.name;
             return Err(Failure::refused(format!(
                 "{name} has no job '{which}'; it may have finished"
             )));
         }
-        match self.output {
-            Output::Json => return print::json(&serde_json::json!({ "count": count })),
-            Output::Text if count == 1 => print::line(format!("{verb} 1 job.")),
-            Output::Text => print::line(format!("{verb} {count} jobs.")),
-        }
-        Ok(())
+        print_count(verb, count, self.output)
     }
+}
+
+impl ChangeArgs {
+    fn selection(self) -> Selection {
+        Selection {
+            name: self.name,
+            filter: filter(self.which.id, self.which.key, self.which.failed),
+            after: None,
+            limit: None,
+        }
+    }
+}
+
+fn print_count(verb: &str, count: u64, output: Output) -> Result<(), Failure> {
+    match output {
+        Output::Json => return print::json(&serde_json::json!({ "count": count })),
+        Output::Text if count == 1 => print::line(format!("{verb} 1 job.")),
+        Output::Text => print::line(format!("{verb} {count} jobs.")),
+    }
+    Ok(())
 }
 
 fn summary_row(summary: &Summary) -> Vec<String> {

@@ -14,6 +14,7 @@ use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand, ValueEnum};
 use flower_api::jobs::Kind;
 use flower_server::config::SETTINGS;
 
+mod action;
 mod arguments;
 mod backup;
 mod bench;
@@ -31,6 +32,8 @@ mod fork;
 mod import;
 mod init;
 mod jobs;
+mod logs;
+mod migrations;
 mod openapi;
 mod partition;
 mod print;
@@ -104,6 +107,12 @@ enum Command {
     Call(call::CallArgs),
     /// Run a query.
     Query(call::QueryArgs),
+    /// Run an action once. It is never retried.
+    Action(action::ActionArgs),
+    /// Print the calls and console output of functions on all nodes, until interrupted.
+    Logs(logs::LogsArgs),
+    /// Show the progress of migrations in all partitions, or try those of a bundle without writing.
+    Migrations(migrations::MigrationsArgs),
     /// Print a query's result each time it changes, until interrupted.
     Watch(watch::WatchArgs),
     /// Print a test token for an end user. Only `flower dev` accepts it.
@@ -113,7 +122,7 @@ enum Command {
     Explain(explain::Explain),
     /// Show timers and cron schedules, or list, cancel and retry their jobs.
     Timers(jobs::JobsArgs),
-    /// Show queues, or list, cancel and retry their messages.
+    /// Show queues and scheduled actions, or list, cancel and retry their messages.
     Queues(jobs::JobsArgs),
     /// Create, list, delete and move partitions, and set their quotas.
     Partition(partition::PartitionArgs),
@@ -223,6 +232,9 @@ pub fn run() -> ExitCode {
         Command::Deploy(args) => block_on(deploy::deploy(args, output)),
         Command::Call(args) => block_on(call::call(args, output)),
         Command::Query(args) => block_on(call::query(args, output)),
+        Command::Action(args) => block_on(action::action(args, output)),
+        Command::Logs(args) => block_on(logs::logs(args, output)),
+        Command::Migrations(args) => block_on(migrations::migrations(args, output)),
         Command::Watch(args) => block_on(watch::watch(args, output)),
         Command::Token(args) => token::token(args, output),
         Command::Bench(args) => bench::bench(args, output),

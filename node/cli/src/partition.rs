@@ -1,5 +1,6 @@
 //! `flower partition`, and the `--partition` option of other commands.
 
+pub(super) mod each;
 mod quota;
 mod restore;
 
@@ -47,6 +48,11 @@ impl PartitionTarget {
     /// The partition's name.
     pub fn partition(&self) -> String {
         self.scope.partition.clone().unwrap_or_default().to_string()
+    }
+
+    /// The partition, if a flag or a variable names one.
+    pub fn chosen(&self) -> Option<&Partition> {
+        self.scope.partition.as_ref()
     }
 
     pub fn client(&self) -> Result<(AdminClient, Endpoint), Failure> {

@@ -11,7 +11,7 @@ use std::{process::ExitCode, sync::Arc, time::Duration};
 use flower_api::{limits::MIB, sizing::MemoryPlan};
 use flower_server::{
     capacity::limits::Policy,
-    config::{BadSettings, Config, Given, ProviderOptions, WriteOptions, unknown_variables},
+    config::{BadSettings, Config, Given, Options, ProviderOptions, unknown_variables},
     env::Fatal,
     error,
     host::{
@@ -254,7 +254,7 @@ async fn until_stopped(
     parts.env.tasks.set_consensus_runtime(consensus);
     let tasks = parts.env.tasks.clone();
     let running = tokio::select! {
-        running = Running::start_with(parts, WriteOptions::of(given)) => running?,
+        running = Running::start_with(parts, Options::of(given)) => running?,
         fatal = tasks.fatal() => return Err(fatal),
         // Nothing has been served yet, and the files are crash-safe.
         name = signals.next() => {

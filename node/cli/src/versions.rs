@@ -52,7 +52,7 @@ impl Versions {
     }
 }
 
-/// Warns of such edits between the active bundle and this one. Does nothing if the node does not respond.
+/// Warns of such edits between the active bundle and this one.
 pub(crate) async fn warn_of_edits(
     client: &AdminClient,
     at: &Endpoint,
@@ -63,8 +63,17 @@ pub(crate) async fn warn_of_edits(
     if manifest
         .derived
         .values()
-        .any(|value| value.version.is_some())
-        && let Ok(Some(active)) = client.source(at).await
+        .all(|value| value.version.is_none())
+    {
+        return;
+    }
+    let active = client.source(at).await.unwrap_or_else(|why| {
+        print::complain(format!(
+            "warning: cannot check for edits under an unchanged version: {why}"
+        ));
+        None
+    });
+    if let Some(active) = active
         && let Some((before, _)) = bundle::inspect_bundle(&active, &limits)
     {
         versions.deployed(&active, &before, &limits);

@@ -1,10 +1,11 @@
-// The function runner. A query stays live and shows its cost; a mutation runs once.
-/** @import { Callable, Context, QueryExplained, Values } from "../types.js" */
+// The function runner. A query stays live and shows its cost; a mutation or an action runs once.
+/** @import { Callable, Claims, Context, QueryExplained, Values } from "../types.js" */
 import { admin, call, pause, scoped, watch } from "../api.js";
+import { callerInputs } from "../caller.js";
 import { meter } from "../chart.js";
 import { h, patch, show } from "../dom.js";
 import { editor } from "../form.js";
-import { bytes, duration, number } from "../format.js";
+import { bytes, clip, duration, number } from "../format.js";
 import { readItem } from "../reads.js";
 import { choose, declared, describe, isOmissible } from "../schema.js";
 import { badge, card, code, empty, failure, heading, json, muted, picker } from "../widgets.js";
@@ -16,15 +17,20 @@ const MEASURE_MS = 2000;
 /** @type {Map<string, Values>} The last arguments by partition and function, so that they survive a deployment. */
 const recent = new Map();
 
+/** @param {Claims | undefined} user */
+const userBadge = (user) => user && badge(`as ${clip(user.sub, 40)}`, "accent");
+
 /** @param {Context} context */
 export function functions(context) {
   const all = declared(context.manifest.functions);
   const [queries, mutations] = ["query", "mutation"].map((kind) => all.filter(([, one]) => one.kind === kind));
-  const chosen = choose([...queries, ...mutations], context.item);
+  /** @type {[string, Callable][]} */
+  const actions = declared(context.manifest.actions).flatMap(([name, one]) => (one.endpoint ? [] : [[name, { ...one, kind: "action" }]]));
+  const chosen = choose([...queries, ...mutations, ...actions], context.item);
   if (!chosen) return empty("This application has no functions", "Export a ", code("query()"), " or a ", code("mutation()"), ".");
   /** @param {[string, Callable][]} entries */
   const items = (entries) => entries.map(([name]) => ({ name, href: context.link("functions", name) }));
-  return [picker([["Queries", items(queries)], ["Mutations", items(mutations)]], chosen[0]), runner(context, ...chosen)];
+  return [picker([["Queries", items(queries)], ["Mutations", items(mutations)], ["Actions", items(actions)]], chosen[0]), runner(context, ...chosen)];
 }
 
 /**
@@ -32,10 +38,11 @@ export function functions(context) {
  * @param {string} name
  * @param {Callable} declaration
  */
-function runner(context, name, { kind, args, returns, errors = {}, allow, internal }) {
+function runner(context, name, { kind, args, returns, errors = {}, allow, internal, timeoutMs }) {
   const key = `${context.partition}/${name}`;
   const fields = args?.type === "record" ? args.fields : undefined;
   const form = editor(context, fields, recent.get(key));
+  const caller = callerInputs();
   const button = h("button", { class: "primary" }, `Run ${kind}`);
   const status = h("div", { class: "actions" });
   const result = h("div", {}, empty("No result yet", `Run the ${kind} to see its result.`));
@@ -46,16 +53,20 @@ function runner(context, name, { kind, args, returns, errors = {}, allow, intern
   /** @param {unknown} error */
   function fail(error) {
     show(status, badge("Failed", "bad"));
-    show(result, h("div", { class: "padded" }, failure(error, kind === "mutation")));
+    show(result, h("div", { class: "padded" }, failure(error, kind !== "query")));
   }
 
-  /** @param {Values} values */
-  function query(values) {
+  /**
+   * @param {Values} values
+   * @param {Claims | undefined} user
+   */
+  function query(values, user) {
     const { signal } = subscription;
-    const measure = costMeter(context, { name, args: values }, signal, cost);
-    watch(context.partition, { name, args: values }, signal, {
+    // The node measures a query only as the administrator, for whom it may read other rows.
+    const measure = user ? () => {} : costMeter(context, { name, args: values }, signal, cost);
+    watch(context.partition, { name, args: values, user }, signal, {
       value(value, revision) {
-        patch(status, muted(`Revision ${number(revision)}`), badge("Live", "good"));
+        patch(status, userBadge(user), muted(`Revision ${number(revision)}`), badge("Live", "good"));
         patch(result, json(value));
         measure();
       },
@@ -66,13 +77,18 @@ function runner(context, name, { kind, args, returns, errors = {}, allow, intern
     });
   }
 
-  /** @param {Values} values */
-  async function mutate(values) {
+  /**
+   * @param {Values} values
+   * @param {Claims | undefined} user
+   */
+  async function runOnce(values, user) {
     button.disabled = true;
     const begun = performance.now();
     try {
-      const { value, revision } = await call(context.partition, "m", name, values);
-      show(status, muted(`Revision ${number(revision)} · ${duration(performance.now() - begun)} round trip`), badge("Committed", "good"));
+      const { value, revision } = await call(context.partition, kind === "action" ? "a" : "m", name, values, { user, runMs: timeoutMs });
+      const trip = `${duration(performance.now() - begun)} round trip`;
+      if (kind === "action") show(status, userBadge(user), muted(trip), badge("Finished", "good"));
+      else show(status, userBadge(user), muted(`Revision ${number(revision)} · ${trip}`), badge("Committed", "good"));
       show(result, json(value));
     } finally {
       button.disabled = false;
@@ -87,7 +103,7 @@ function runner(context, name, { kind, args, returns, errors = {}, allow, intern
     try {
       const values = form.read();
       recent.set(key, values);
-      await (kind === "query" ? query(values) : mutate(values));
+      await (kind === "query" ? query : runOnce)(values, caller.read());
     } catch (error) {
       fail(error);
     }
@@ -108,11 +124,11 @@ function runner(context, name, { kind, args, returns, errors = {}, allow, intern
     faults.length > 0 && h("span", {}, "Faults ", faults),
   ];
   const none = fields?.length === 0 && muted(`This ${kind} takes no arguments.`);
-  const input = card("Arguments", null, h("form", { class: "padded stack", onsubmit }, none || form.element, h("div", {}, button)));
+  const input = card("Arguments", null, h("form", { class: "padded stack", onsubmit }, none || form.element, caller.element, h("div", {}, button)));
   return h(
     "div",
     { class: "content" },
-    heading(name, subtitle),
+    heading(name, subtitle, h("a", { href: context.link("logs", "", { function: name }) }, "Show its calls")),
     h("div", { class: "columns" }, h("div", { class: "stack" }, input, cost), card("Result", status, result)),
   );
 }

@@ -1,7 +1,8 @@
-// The table browser: live pages of rows, with insert, edit and delete.
+// The table browser: live pages of filtered rows, with insert, edit and delete.
 /** @import { Context, FieldType, Row, Table, Values } from "../types.js" */
 import { call, watch } from "../api.js";
 import { h, patch, show } from "../dom.js";
+import { rowFilters } from "../filters.js";
 import { editor } from "../form.js";
 import { clip, count, iso, time } from "../format.js";
 import { choose, declared, derivedFrom, describe, describeIndex, unwrap } from "../schema.js";
@@ -27,6 +28,7 @@ function browser(context, name, schema) {
   const [grid, problem, status] = [h("div"), h("div"), h("div", { class: "actions" })];
   const pages = pager(subscribe);
   const order = h("select", { "aria-label": "Order", onchange: pages.reset }, h("option", {}, "Newest first"), h("option", {}, "Oldest first"));
+  const filters = rowFilters(schema.fields, pages.reset);
   /** @type {Row[]} */
   let rows = [];
   let subscription = new AbortController();
@@ -35,15 +37,18 @@ function browser(context, name, schema) {
   function subscribe() {
     subscription.abort();
     subscription = new AbortController();
-    const args = { table: name, cursor: pages.cursor(), size: PAGE_SIZE, desc: order.selectedIndex === 0 };
+    const where = filters.read();
+    const args = { table: name, where, cursor: pages.cursor(), size: PAGE_SIZE, desc: order.selectedIndex === 0 };
     watch(context.partition, { name: "__tables.page", args }, subscription.signal, {
       /** @param {{ rows: Row[], cursor: string | null }} page */
       value(page) {
         rows = page.rows;
         pages.setNext(page.cursor);
         show(problem);
-        patch(status, badge("Live", "good"), muted(count(rows.length, "row")));
-        patch(grid, table(columns, rows.map(cells)), rows.length === 0 && empty("No rows", "New rows appear here as they are written."));
+        const unfinished = where.length > 0 && page.cursor !== null && rows.length < PAGE_SIZE;
+        const none = where.length > 0 ? empty("No matching rows on this page") : empty("No rows", "New rows appear here as they are written.");
+        patch(status, badge("Live", "good"), muted(count(rows.length, "row")), unfinished && muted("More rows may match; Next continues the search."));
+        patch(grid, table(columns, rows.map(cells)), rows.length === 0 && none);
       },
       error(error) {
         show(status, badge("Not live", "warn"));
@@ -74,7 +79,7 @@ function browser(context, name, schema) {
 
   /** @param {string} id */
   function remove(id) {
-    const warning = h("p", {}, "This cannot be undone. Rows that refer to it are kept.");
+    const warning = h("p", {}, "This cannot be undone. Rows that refer to it are kept, unless their field has an onDelete rule.");
     dialog({ title: `Delete row ${id}?`, action: "Delete", danger: true, submit: () => write({ op: "delete", id }) }, warning);
   }
 
@@ -104,6 +109,7 @@ function browser(context, name, schema) {
     "div",
     { class: "content" },
     heading(name, indexes.length > 0 ? ["Indexes ", ...indexes] : "No indexes", order, h("button", { class: "primary", onclick: insert }, "New row")),
+    filters.element,
     problem,
     h("section", { class: "card grid", "aria-label": "Rows" }, grid, h("footer", {}, status, pages.element)),
   );

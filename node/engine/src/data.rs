@@ -10,6 +10,7 @@ pub(crate) mod partition;
 pub(crate) mod range;
 pub mod reads;
 pub(crate) mod record;
+pub(crate) mod text;
 pub(crate) mod totals;
 pub(crate) mod types;
 pub mod view;

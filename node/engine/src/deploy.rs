@@ -5,6 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     Revision,
+    features::FeatureLevel,
     manifest::{Manifest, Table},
 };
 
@@ -100,6 +101,7 @@ impl Deployment {
                 physical: self.stored_index(table, name),
                 declared: index,
                 fields: &declared.fields,
+                renamed: &declared.renamed,
             })
     }
 }
@@ -200,6 +202,14 @@ pub fn load_shared(group: &dyn View, hash: &str) -> Result<Arc<Deployment>, View
     layout::load_shared(group, hash).map(Arc::new)
 }
 
+/// The feature level of the bundle in a stored record.
+///
+/// # Errors
+/// If the record is corrupt.
+pub fn feature_level(record: &[u8]) -> Result<FeatureLevel, ViewError> {
+    Ok(record::decode_bundle("", record)?.manifest.feature_level())
+}
+
 /// Loads the active deployment.
 ///
 /// # Errors
@@ -256,6 +266,7 @@ mod history;
 mod jobs;
 mod kept;
 pub(crate) mod layout;
+pub(crate) mod migrations;
 mod page;
 mod plan;
 #[cfg(feature = "planted")]

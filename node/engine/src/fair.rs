@@ -43,7 +43,7 @@ impl Account {
             sub: Cow<'a, str>,
         }
         let user = match caller {
-            Caller::Service | Caller::Admin => None,
+            Caller::Service | Caller::Admin | Caller::Action => None,
             Caller::Anonymous | Caller::AnyUser => Some(0),
             Caller::User(claims) => {
                 let parsed = serde_json::from_str::<Claims>(claims);

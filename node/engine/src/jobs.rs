@@ -9,6 +9,7 @@ pub(crate) mod counts;
 mod cron;
 mod declarations;
 mod methods;
+pub mod migration;
 mod queue;
 pub(crate) mod schema;
 mod store;
@@ -75,6 +76,9 @@ pub fn execute(
 ) -> Result<Executed, CallError> {
     let mut tx = transaction(view, deployment, stamp);
     let changed = match command {
+        Command::Fail(due, error) if migration::name_of(due).is_some() => {
+            migration::fail(&mut tx, due, error)
+        }
         Command::Fail(due, error) => {
             Store::open(&mut tx, &due.name).and_then(|mut store| store.fail(due, error))
         }
@@ -93,7 +97,7 @@ fn transaction(view: Arc<dyn View>, deployment: Arc<Deployment>, stamp: Stamp) -
 pub(crate) fn rejected(error: DbError) -> CallError {
     CallError::Refused(problem::invalid_args(match error {
         DbError::Stop(error) => return *error,
-        DbError::Wrong(why) | DbError::Duplicate(why) => why,
+        DbError::Wrong(why) | DbError::Duplicate(why) | DbError::Referenced(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     }))
 }

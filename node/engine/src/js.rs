@@ -1,11 +1,13 @@
 //! The JavaScript host. It loads a bundle, extracts its manifest, and evaluates its functions
 //! against a view under limits. It holds no application state and has no clock.
 
+pub mod action;
 mod builtin;
 mod bundle;
 mod callee;
 mod calls;
 mod collation;
+mod console;
 mod engine;
 mod globals;
 mod heap;

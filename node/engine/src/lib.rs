@@ -27,7 +27,7 @@ pub use deploy::{DeployError, Deployment, PlannedDeployment};
 pub use error::{CallError, ViewError};
 pub use js::{BundleError, Evaluated, Isolate, inspect};
 pub use limits::{Cost, Deadline, Limits, Stamp};
-pub use log_scope::LogScope;
+pub use log_scope::{LogScope, TraceContext};
 
 // Module paths of the first release.
 #[doc(hidden)]

@@ -10,12 +10,54 @@ thread_local! {
 
 /// A recipe for a request's span. Cheap to clone; the default has no span.
 #[derive(Clone, Default)]
-pub struct LogScope(Option<Arc<dyn Fn() -> Span + Send + Sync>>);
+pub struct LogScope(Option<Arc<Request<dyn Fn() -> Span + Send + Sync>>>);
+
+struct Request<F: ?Sized> {
+    id: Option<Arc<str>>,
+    trace: Option<TraceContext>,
+    span: F,
+}
+
+/// The span of a sampled distributed trace in which work runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TraceContext {
+    /// The trace's id.
+    pub trace: [u8; 16],
+    /// The span's id.
+    pub span: [u8; 8],
+}
 
 impl LogScope {
     /// A scope whose log lines are written in the span that `span` returns.
     pub fn new(span: impl Fn() -> Span + Send + Sync + 'static) -> Self {
-        Self(Some(Arc::new(span)))
+        Self(Some(Arc::new(Request {
+            id: None,
+            trace: None,
+            span,
+        })))
+    }
+
+    /// Like [`Self::new`], for a request with this id.
+    pub fn of_request(
+        id: Arc<str>,
+        trace: Option<TraceContext>,
+        span: impl Fn() -> Span + Send + Sync + 'static,
+    ) -> Self {
+        Self(Some(Arc::new(Request {
+            id: Some(id),
+            trace,
+            span,
+        })))
+    }
+
+    /// The id of the request.
+    pub fn request_id(&self) -> Option<&str> {
+        self.0.as_ref()?.id.as_deref()
+    }
+
+    /// The request's span, if it is traced.
+    pub fn trace(&self) -> Option<TraceContext> {
+        self.0.as_ref()?.trace
     }
 
     /// The scope of this thread.
@@ -38,6 +80,6 @@ impl LogScope {
 
     /// Enters the span of the current scope, for writing a log line.
     pub fn enter() -> Option<EnteredSpan> {
-        Self::current().0.map(|span| span().entered())
+        Self::current().0.map(|request| (request.span)().entered())
     }
 }

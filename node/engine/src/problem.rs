@@ -70,6 +70,12 @@ pub(crate) fn unique_violation(detail: String) -> CallError {
     ))
 }
 
+/// A row with `onDelete: "restrict"` prevented a deletion, and the handler did not catch the error.
+pub(crate) fn row_referenced(detail: String) -> CallError {
+    let title = "Row is referenced";
+    CallError::Refused(Problem::new(409, code::ROW_REFERENCED, title, detail))
+}
+
 /// A derived value with `onError: "reject"` has an error.
 pub(crate) fn derived_rejected(detail: impl Into<String>) -> CallError {
     let title = "A derived value rejected the mutation";

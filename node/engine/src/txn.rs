@@ -5,6 +5,8 @@ pub(crate) mod cursor;
 pub(crate) mod derived;
 pub(crate) mod indexes;
 pub mod receipt;
+pub(crate) mod references;
+pub(crate) mod search;
 pub(crate) mod transaction;
 pub(crate) mod versions;
 

@@ -28,7 +28,7 @@ pub use cors::CorsOrigins;
 pub use environment::{CLI_VARIABLES, unknown_variables};
 pub use given::Given;
 use given::Source;
-pub use options::{WriteOptions, storage_format};
+pub use options::{AppOptions, Options, WriteOptions, storage_format};
 pub use serve::ServeSettings;
 pub use table::{SETTINGS, Setting};
 pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
@@ -200,6 +200,7 @@ impl Config {
             limits: call_limits(&mut read),
         };
         WriteOptions::read(&mut read);
+        AppOptions::read(&mut read);
         options::read_storage_format(&mut read);
         read.finish(config)
     }

@@ -6,7 +6,9 @@ mod explain;
 mod export;
 mod import;
 pub(crate) mod jobs;
+mod migrations;
 mod tenant;
+mod variables;
 
 use std::sync::Arc;
 
@@ -23,11 +25,11 @@ use flower_engine::{
 use tokio::sync::Semaphore;
 
 use crate::{
-    config::{ServeSettings, WriteOptions},
+    config::{Options, ServeSettings},
     consensus::Consensus,
     env::{Env, Fatal, Mono},
     metrics::Metrics,
-    net::forward::Forwarder,
+    net::{forward::Forwarder, otlp::Tracer},
     partition::{
         quota::Gate,
         read::{Reader, query::Queries, shared::evaluation::unreadable, watch},
@@ -49,6 +51,9 @@ pub(crate) struct Group {
     pub agreed_time: Env,
     pub consensus: Consensus,
     pub workers: Workers,
+    /// The worker that runs actions, and nothing else.
+    pub action_workers: Workers,
+    pub options: Options,
     pub router: Router,
     pub reader: Reader,
     pub queries: Queries,
@@ -66,12 +71,14 @@ impl Group {
         env: &Env,
         consensus: &Consensus,
         settings: ServeSettings,
-        options: WriteOptions,
+        options: Options,
         name: &str,
         metrics: &Arc<Metrics>,
     ) -> Self {
         let workers = Workers::new(env, settings.limits, settings.workers, settings.queue);
         workers.tell_errors(settings.error_details);
+        let tracer = Tracer::start(env, &options.app, name);
+        workers.observer().start(name, metrics, tracer);
         let agreed_time = Env {
             clock: consensus.agreed_clock(),
             ..env.clone()
@@ -91,7 +98,7 @@ impl Group {
                 ..SequencerSettings::default()
             },
         );
-        writer.set_batch_wait(options.batch_wait_ms);
+        writer.set_batch_wait(options.write.batch_wait_ms);
         let bounds = watch::bounds(&settings.watches);
         let cache_bytes = settings.query_cache_bytes;
         let queries = Queries::new(env, consensus, &workers, cache_bytes, bounds);
@@ -105,7 +112,7 @@ impl Group {
             metrics: metrics.clone(),
             queue: settings.queue,
         }
-        .start(options.hold_jobs);
+        .start(options.write.hold_jobs);
         Self {
             env: env.clone(),
             agreed_time,
@@ -115,6 +122,8 @@ impl Group {
             reader: Reader::new(env, consensus, &queries),
             queries,
             workers,
+            action_workers: Workers::for_actions(env, settings.limits),
+            options,
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),
             name: name.into(),
@@ -144,9 +153,10 @@ impl Group {
         tokio::select! {
             () = self.env.tasks.stopping() => return Ok(()),
             () = self.workers.exhausted() => {}
+            () = self.action_workers.exhausted() => {}
         }
         error!(
-            stuck = self.workers.stuck(),
+            stuck = self.workers.stuck() + self.action_workers.stuck(),
             "half of the workers are stuck"
         );
         if let Err(problem) = self.consensus.hand_over().await {

@@ -3,6 +3,7 @@
 //! connections are drained at shutdown.
 
 mod access;
+mod actions;
 mod admin;
 mod args;
 mod backup;
@@ -14,6 +15,7 @@ mod capacity;
 mod connection_table;
 mod console;
 mod cors;
+mod endpoints;
 mod explain;
 mod exports;
 mod fork;
@@ -21,6 +23,8 @@ mod head_timer;
 mod health;
 mod hop;
 mod jobs;
+mod logs;
+mod migrations;
 mod mutation;
 mod names;
 mod pages;
@@ -29,15 +33,17 @@ mod plaintext;
 mod problem;
 mod proxy;
 mod query;
+mod relay;
 mod server;
 mod staging;
+mod traces;
 mod unread;
 mod watch;
 
 use std::{
     net::SocketAddr,
     sync::{
-        Arc, OnceLock,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -50,10 +56,12 @@ use http::{HeaderMap, request::Parts};
 use rand::{RngCore, rngs::StdRng};
 
 use crate::{
+    actions::Actions,
     config::ServeSettings,
     consensus::Copied,
     env::{Env, Fatal, Mono},
     metrics::Metrics,
+    net::otlp::Tracer,
     service::{Components, Service},
     users::tokens::{Api, Subject, Tokens},
 };
@@ -83,6 +91,9 @@ struct Inner {
     settings: ServeSettings,
     stage: ArcSwap<Stage>,
     copied: OnceLock<Arc<Copied>>,
+    /// Weak, because the actions call back into this front end. A task owns them.
+    actions: OnceLock<Weak<Actions>>,
+    tracer: OnceLock<Arc<Tracer>>,
     verdict: ArcSwap<Verdict>,
     lag_seconds: parking_lot::Mutex<Option<f64>>,
     leaving: AtomicBool,
@@ -110,6 +121,8 @@ impl Front {
             settings,
             stage: ArcSwap::from_pointee(Stage::Opening),
             copied: OnceLock::new(),
+            actions: OnceLock::new(),
+            tracer: OnceLock::new(),
             verdict: ArcSwap::from_pointee(Verdict::NotReady("opening its data".into())),
             lag_seconds: parking_lot::Mutex::new(None),
             leaving: AtomicBool::new(false),
@@ -181,6 +194,10 @@ impl Front {
                     return calls::dispatch(None, routes, request);
                 }
                 Some(_) => {}
+                // Never on the admin port, which is the console's origin.
+                None if endpoints::is_endpoint(request.uri().path()) => {
+                    return Box::pin(endpoints::serve(front.clone(), request, peer));
+                }
                 None => front.note_source(&mut request, peer),
             }
             calls::dispatch(plain.then_some(&front), &router, request)
@@ -191,6 +208,10 @@ impl Front {
     pub fn run(&self, service: Service) {
         let groups = &service.components.cluster.groups;
         groups.tokens.get_or_init(|| self.0.tokens.clone());
+        if let Some(tracer) = service.workers.observer().tracer() {
+            self.0.tracer.get_or_init(|| tracer.clone());
+        }
+        self.start_actions(&service.components);
         self.0
             .stage
             .store(Arc::new(Stage::Running(Box::new(service))));

@@ -1,13 +1,14 @@
 //! The database server: runs the effects that the engine decides.
 //!
-//! Each module imports only those after it: `server`, `http`, `service`, `cluster`, `backup`,
-//! `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`, `env`,
-//! `host`, `config`, `log`.
+//! Each module imports only those after it: `server`, `http`, `actions`, `service`, `cluster`,
+//! `backup`, `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`,
+//! `env`, `host`, `config`, `log`.
 
 #[macro_use]
 #[doc(hidden)]
 pub mod log;
 
+mod actions;
 pub mod backup;
 pub mod capacity;
 mod cluster;

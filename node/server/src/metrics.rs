@@ -12,6 +12,7 @@ use prometheus::{
     Registry, TextEncoder,
 };
 
+mod functions;
 mod observed;
 mod scrape;
 mod table;
@@ -103,6 +104,7 @@ pub enum Direction {
 pub struct Metrics {
     registry: Registry,
     pub(crate) timers: timers::TimerMetrics,
+    pub(crate) functions: functions::FunctionMetrics,
     /// Indexed by kind and outcome.
     calls: [[IntCounter; 6]; 2],
     call_seconds: [Histogram; 2],
@@ -142,6 +144,7 @@ impl Metrics {
         let durations = histograms(&registry, "flower_call_duration_seconds", &seconds(0.000_5));
         Self {
             timers: timers::TimerMetrics::new(&registry),
+            functions: functions::FunctionMetrics::new(&registry),
             calls: CallKind::ALL.map(calls),
             call_seconds: CallKind::ALL.map(|kind| durations.with_label_values(&[kind.label()])),
             batch_mutations: histogram(&registry, "flower_batch_mutations", &doubling(1.0, 11)),

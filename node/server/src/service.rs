@@ -22,7 +22,7 @@ use flower_engine::{
 
 use crate::{
     cluster::Reach,
-    config::{ServeSettings, WriteOptions},
+    config::{Options, ServeSettings},
     consensus::Consensus,
     env::{Env, Fatal, Mono},
     group::{Found, Group, Pages, Tenant},
@@ -71,14 +71,7 @@ impl Service {
         meter: Meter,
         plan: Option<MemoryPlan>,
     ) -> Self {
-        let group = Group::start(
-            env,
-            consensus,
-            settings,
-            WriteOptions::default(),
-            name,
-            metrics,
-        );
+        let group = Group::start(env, consensus, settings, Options::default(), name, metrics);
         Self::new(Components::start(group, meter, plan))
     }
 

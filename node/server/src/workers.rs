@@ -1,9 +1,12 @@
 //! The threads that run application code. `pool` schedules calls, `supervisor` enforces their
 //! time limits, and `isolates` holds the JavaScript state of each thread. `meters` accounts for
-//! the load of each partition.
+//! the load of each partition, and `observer` for the calls of each function.
 
+mod actions;
+mod call_log;
 mod isolates;
 mod meters;
+mod observer;
 mod pool;
 mod problems;
 mod supervisor;
@@ -23,6 +26,7 @@ use crate::env::{Env, LaneId, LaneLocal, Mono};
 use isolates::WorkerState;
 pub use isolates::{Call, Isolates};
 pub(crate) use meters::{Meters, Outcomes, WatchSlot};
+pub(crate) use observer::{Ended, Observer, Report};
 use pool::{Done, Evaluation, Job, Pool};
 pub(crate) use problems::no_worker;
 use problems::{
@@ -76,6 +80,7 @@ struct Inner {
     queue: usize,
     pool: Mutex<Pool>,
     meters: Meters,
+    observer: Observer,
     states: Vec<Arc<WorkerState>>,
     /// Seeds `crypto` in each new isolate. It outlives the threads, so no seed is used twice.
     entropy: Arc<Mutex<StdRng>>,
@@ -120,6 +125,7 @@ impl Workers {
             queue,
             pool: Mutex::new(Pool::new(count)),
             meters: Meters::new(env.clock.clone()),
+            observer: Observer::new(env),
             states: (0..count).map(|_| Arc::default()).collect(),
             entropy: Arc::new(Mutex::new(env.seeds.child("application crypto").rng())),
             stuck: AtomicU64::new(0),
@@ -138,6 +144,10 @@ impl Workers {
 
     pub(crate) fn meters(&self) -> &Meters {
         &self.0.meters
+    }
+
+    pub(crate) fn observer(&self) -> &Observer {
+        &self.0.observer
     }
 
     /// The limits of one evaluation.
@@ -212,10 +222,7 @@ impl Workers {
         deadline: Mono,
         work: impl FnOnce(&mut Isolates, &Deadline) -> T + Send + 'static,
     ) -> Result<T, Box<Problem>> {
-        let wall = Wall {
-            ms: self.0.limits.for_build().wall_ms,
-            passed: over_budget,
-        };
+        let wall = self.long_call_limit();
         self.run_within(wall, Purpose::Query, Some(bundle), deadline, work)
             .await
     }
@@ -291,6 +298,14 @@ impl Workers {
     pub(crate) fn call_limit(&self) -> Wall {
         Wall {
             ms: self.0.limits.wall_ms,
+            passed: over_budget,
+        }
+    }
+
+    /// The time limit of an explanation, and of one step of an action.
+    pub(crate) fn long_call_limit(&self) -> Wall {
+        Wall {
+            ms: self.0.limits.for_build().wall_ms,
             passed: over_budget,
         }
     }

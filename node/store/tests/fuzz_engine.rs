@@ -112,6 +112,7 @@ fn header() -> Header {
         revision: Revision(9),
         trimmed_ms: None,
         cells: false,
+        migrations: Default::default(),
     }
 }
 

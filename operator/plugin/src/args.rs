@@ -43,6 +43,8 @@ pub enum Command {
     Call(Delegated),
     /// Run a query, as `flower query` does.
     Query(Delegated),
+    /// Stream the function calls of all pods, as `flower logs` does.
+    Logs(Delegated),
     /// Make a pod the leader of its group.
     Promote(Member),
     /// Restart each group's pods one at a time, the leader last.

@@ -109,6 +109,7 @@ async fn run(
         Command::Deploy(rest) => return delegate("deploy", &rest.cluster, &rest.args).await,
         Command::Call(rest) => return delegate("call", &rest.cluster, &rest.args).await,
         Command::Query(rest) => return delegate("query", &rest.cluster, &rest.args).await,
+        Command::Logs(rest) => return delegate("logs", &rest.cluster, &rest.args).await,
         Command::Other(words) => match &words[..] {
             [verb, name, args @ ..] if !name.starts_with('-') => {
                 return delegate(verb, name, args).await;

@@ -159,6 +159,14 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
             );
         }
     }
+    for source in &cluster.env_from {
+        if let Some(secret) = &source.secret_ref {
+            add(Kind::Secret, &secret.name, "app.envFrom", None);
+        }
+        if let Some(map) = &source.config_map_ref {
+            add(Kind::ConfigMap, &map.name, "app.envFrom", None);
+        }
+    }
     all.extend(variables(cluster));
     all
 }

@@ -83,6 +83,10 @@ pub struct ValidatedCluster {
     pub receipt_retention_ms: u64,
     /// The application, when the spec names one.
     pub app: Option<App>,
+    /// The sources of its variables. Unlike `app`, every group has them.
+    pub env_from: Vec<crd::EnvSource>,
+    /// The private destinations that its actions may fetch, separated by commas.
+    pub egress: Option<String>,
     /// Name of the token Secret.
     pub auth_secret: String,
     /// The spec names no Secret, so the operator generates it.
@@ -233,6 +237,12 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         )?,
         receipt_retention_ms: retention_ms(spec)?,
         app: spec.app.clone(),
+        env_from: spec
+            .app
+            .iter()
+            .flat_map(|app| app.env_from.clone())
+            .collect(),
+        egress: egress(spec)?,
         generate_auth: spec.auth.secret_name.is_none(),
         auth_secret: spec.auth.secret_name.clone().unwrap_or(generated),
         service: spec.service.clone(),
@@ -266,6 +276,20 @@ fn replicas(spec: &FlowerClusterSpec) -> Result<u32, Refusal> {
         );
     }
     Ok(spec.replicas.unsigned_abs())
+}
+
+fn egress(spec: &FlowerClusterSpec) -> Result<Option<String>, Refusal> {
+    let egress = spec.app.as_ref().and_then(|app| app.egress.as_ref());
+    let list = egress
+        .map(|egress| egress.allow.join(","))
+        .unwrap_or_default();
+    match list.parse::<flower_api::egress::Policy>() {
+        Ok(_) => Ok(Some(list).filter(|list| !list.is_empty())),
+        Err(why) => refuse(
+            Reason::EgressInvalid,
+            format!("spec.app.egress.allow: {why}"),
+        ),
+    }
 }
 
 fn end_users(spec: &FlowerClusterSpec) -> Result<Option<crd::end_users::EndUsers>, Refusal> {

@@ -183,6 +183,46 @@ pub struct App {
     /// their previous version. By default, such a bundle is rejected before any partition switches.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_partial: bool,
+    /// Secrets and ConfigMaps whose keys supply the application's `secret()` and `variable()`
+    /// declarations. A change to their contents needs no restart; a change to this list does.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub env_from: Vec<EnvSource>,
+    /// The destinations that actions may fetch.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub egress: Option<Egress>,
+}
+
+/// A Secret or a ConfigMap in the same namespace.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("has(self.secretRef) != has(self.configMapRef)").message("set either secretRef or configMapRef"))]
+pub struct EnvSource {
+    /// A Secret.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<LocalName>,
+    /// A ConfigMap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub config_map_ref: Option<LocalName>,
+}
+
+/// An object in the same namespace.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
+pub struct LocalName {
+    /// Its name.
+    #[schemars(length(min = 1, max = 253))]
+    #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
+    pub name: String,
+}
+
+/// The destinations that actions may fetch. Public addresses are always allowed.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+pub struct Egress {
+    /// Private, loopback and link-local destinations: addresses, networks such as `10.0.0.0/8`,
+    /// host names, and patterns such as `*.mail.svc.cluster.local`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 255)))]
+    pub allow: Vec<String>,
 }
 
 /// Where a bundle is.

@@ -11,7 +11,12 @@ use super::support::{
 };
 
 /// The dashboards, with the number of queries that each has at least.
-const DASHBOARDS: [(&str, usize); 3] = [("cluster", 21), ("footprint", 21), ("tenants", 9)];
+const DASHBOARDS: [(&str, usize); 4] = [
+    ("cluster", 21),
+    ("footprint", 21),
+    ("functions", 7),
+    ("tenants", 9),
+];
 
 fn file(path: &str) -> String {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))

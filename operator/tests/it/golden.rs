@@ -102,6 +102,39 @@ fn manifests_match_the_golden_files() {
 }
 
 #[test]
+fn the_applications_variables_are_files_in_one_directory() {
+    let sources =
+        json!([{ "secretRef": { "name": "keys" } }, { "configMapRef": { "name": "urls" } }]);
+    let app = json!({ "envFrom": sources, "egress": { "allow": ["10.0.0.0/8", "*.svc"] } });
+    let cluster = validated("orders", json!({ "app": app }));
+    let all = build::build(&cluster, cluster.replicas, true);
+    let pod = all
+        .iter()
+        .find_map(|one| one.object.pointer("/spec/template/spec"))
+        .unwrap();
+    let named = |list: &Value, name: &str| {
+        let mut items = list.as_array().unwrap().iter();
+        items.find(|item| item["name"] == name).unwrap().clone()
+    };
+    assert_eq!(
+        named(&pod["volumes"], "app-env")["projected"]["sources"],
+        json!([
+            { "secret": { "name": "keys", "optional": true } },
+            { "configMap": { "name": "urls", "optional": true } },
+        ])
+    );
+    let container = &pod["containers"][0];
+    assert_eq!(
+        named(&container["env"], "FLOWER_APP_ENV")["value"],
+        named(&container["volumeMounts"], "app-env")["mountPath"]
+    );
+    assert_eq!(
+        named(&container["env"], "FLOWER_EGRESS_ALLOW")["value"],
+        "10.0.0.0/8,*.svc"
+    );
+}
+
+#[test]
 fn provider_options_become_variables_only_when_set() {
     let variables = |users: Value| {
         let cluster = validated("orders", json!({ "endUsers": users }));

@@ -66,6 +66,11 @@ async fn a_missing_object_is_named_in_a_condition() {
             "Secret typo (spec.backup.",
         ),
         (
+            json!({ "app": { "envFrom": [{ "secretRef": { "name": "typo" } }] } }),
+            "SecretMissing",
+            "Secret typo (spec.app.envFrom",
+        ),
+        (
             json!({ "app": { "bundle": bundle } }),
             "ConfigMapMissing",
             "ConfigMap typo",
@@ -112,6 +117,12 @@ async fn a_rejected_bundle_and_a_refused_spec_are_metrics() {
     merge(&world, &json!({ "replicas": 4 }));
     world.pass().await;
     assert_reports(&world, "Accepted", "False ReplicasInvalid", "spec.replicas");
+    merge(
+        &world,
+        &json!({ "replicas": 3, "app": { "egress": { "allow": ["10.0.0.0/33"] } } }),
+    );
+    world.pass().await;
+    assert_reports(&world, "Accepted", "False EgressInvalid", "10.0.0.0/33");
 }
 
 #[tokio::test]

@@ -21,7 +21,7 @@ const SAMPLE: u32 = 1_000;
 
 /// Runs each size on a new node. An OOM kill is an error.
 pub async fn run(options: &Options, samples: &mut Samples) -> Result<()> {
-    for orders in options.size([500_000, 5_000_000], [10_000, 50_000]) {
+    for orders in options.size([500_000, 5_000_000], [50_000, 100_000]) {
         let cgroups = [Cgroup::create(LIMIT_MIB)?, Cgroup::create(LIMIT_MIB)?];
         let mut record = |case: &str, values| {
             let case = format!("{case}, {} orders", number(orders.into()));

@@ -75,6 +75,16 @@ pub async fn call(http: &mut Http, call: &Call) -> Result<()> {
     call_at(http, route, body, call).await
 }
 
+/// Makes a local lookup with a sampled `traceparent` header, and checks the response.
+pub async fn traced_lookup(http: &mut Http, call: &Call) -> Result<()> {
+    const PARENT: &str = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+    static ROUTE: LazyLock<Route> = LazyLock::new(|| {
+        let headers = [JSON, ("flower-read", "local"), ("traceparent", PARENT)];
+        Route::new(Method::POST, "/v1/p/_/q/get", &headers)
+    });
+    call_at(http, &ROUTE, request(call).1, call).await
+}
+
 async fn call_at(http: &mut Http, route: &Route, body: Bytes, call: &Call) -> Result<()> {
     if call.operation == Operation::Write {
         let result = send_mutation(http, route, body).await?;

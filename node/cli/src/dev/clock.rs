@@ -3,9 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use flower_api::jobs::Kind;
+use flower_api::jobs::{Filter, Kind, Selection};
 use flower_engine::{
-    View, ViewError,
+    Deployment, View, ViewError,
     jobs::{self, Declarations},
     partition::{
         Partition,
@@ -88,7 +88,7 @@ impl TestClock {
             let settled =
                 tokio::time::timeout(SETTLE_LIMIT, self.settle(consensus, &mut declarations));
             let next = settled.await.map_err(|_| {
-                format!("timers are still due after {SETTLE_LIMIT:?}; check for one that sets itself without a delay")
+                format!("timers or actions are still due after {SETTLE_LIMIT:?}; check for one that schedules itself without a delay")
             })??;
             self.wall_ms.send_replace(next.min(target));
             if next > target {
@@ -106,7 +106,8 @@ impl TestClock {
         let mut applied = consensus.applied();
         loop {
             applied.mark_unchanged();
-            let next = next_due(&*consensus.view(), declarations).map_err(|e| e.to_string())?;
+            let view: Arc<dyn View> = consensus.view();
+            let next = next_due(&view, declarations).map_err(|e| e.to_string())?;
             if next > self.wall_ms() {
                 return Ok(next);
             }
@@ -118,9 +119,10 @@ impl TestClock {
     }
 }
 
-/// The earliest due time of any timer or schedule in any partition; `u64::MAX` if there is none.
-fn next_due(view: &dyn View, declarations: &mut Declarations) -> Result<u64, ViewError> {
-    let mut named = List::Tenancies.page::<Tenancy>(view, "", usize::MAX)?;
+/// The earliest due time of any timer, schedule or scheduled action in any partition; `u64::MAX` if
+/// there is none. A running action counts as due.
+fn next_due(view: &Arc<dyn View>, declarations: &mut Declarations) -> Result<u64, ViewError> {
+    let mut named = List::Tenancies.page::<Tenancy>(&**view, "", usize::MAX)?;
     named.retain(|(_, tenancy)| tenancy.state.serves());
     let mut next = u64::MAX;
     for partition in named
@@ -128,21 +130,49 @@ fn next_due(view: &dyn View, declarations: &mut Declarations) -> Result<u64, Vie
         .map(|(name, _)| name)
         .chain([Partition::ROOT])
     {
-        let view = partition.within(view);
-        let Some(deployment) = declarations.get(&view)? else {
+        let view = partition.view(view.clone());
+        let Some(deployment) = declarations.get(&*view)? else {
             continue;
         };
-        for (name, _) in deployment
-            .manifest
-            .jobs
-            .iter()
-            .filter(|(_, job)| job.kind != Kind::Queue)
-        {
-            jobs::upcoming(&view, deployment, name, |due| {
-                next = next.min(due.at);
-                false
-            })?;
+        for (name, job) in &deployment.manifest.jobs {
+            let is_action = deployment.manifest.actions.contains_key(name);
+            if is_action && is_running(&view, deployment, name)? {
+                return Ok(0);
+            }
+            if is_action || job.kind != Kind::Queue {
+                jobs::upcoming(&*view, deployment, name, |due| {
+                    next = next.min(due.at);
+                    false
+                })?;
+            }
         }
     }
     Ok(next)
+}
+
+/// Whether a job of this action holds a lease.
+fn is_running(
+    view: &Arc<dyn View>,
+    deployment: &Deployment,
+    name: &str,
+) -> Result<bool, ViewError> {
+    let deployment = Arc::new(deployment.clone());
+    let mut selection = Selection {
+        name: name.to_owned(),
+        filter: Filter::All,
+        after: None,
+        limit: None,
+    };
+    loop {
+        let page = jobs::list(view.clone(), deployment.clone(), &selection)
+            .map_err(|why| ViewError(format!("cannot list the jobs of {name}: {why:?}")))?;
+        let leased = page
+            .jobs
+            .iter()
+            .any(|job| job.token.is_some() && job.due_at.is_some());
+        if leased || page.next.is_none() {
+            return Ok(leased);
+        }
+        selection.after = page.next;
+    }
 }

@@ -22,6 +22,9 @@ pub(super) struct Builds {
     /// Absent after a failed build, whose inputs are unknown. It is then retried every second.
     changes: Option<Changes>,
     last: Option<Result<String, String>>,
+    /// The version of the `.env` file at the last build. A deployment may have failed for lack of a
+    /// value in it.
+    variables: Versions,
 }
 
 impl Builds {
@@ -30,6 +33,7 @@ impl Builds {
             app: app.to_owned(),
             changes: None,
             last: None,
+            variables: Vec::new(),
         }
     }
 
@@ -43,12 +47,16 @@ impl Builds {
             }
             let app = self.app.clone();
             // Watching starts first, so that an edit during the build is not missed.
-            let build = move || (bundle::inputs(&app).map(Changes::of), bundle::read(&app));
+            let env_file = [super::env_file(&app)];
+            let variables = versions(&env_file);
+            let watch = move |inputs: Vec<PathBuf>| Changes::of([inputs, env_file.into()].concat());
+            let build = move || (bundle::inputs(&app).map(watch), bundle::read(&app));
             let (changes, built) = spawn_blocking(build)
                 .await
                 .unwrap_or_else(|e| (None, Err(e.to_string())));
             self.changes = changes.filter(|_| built.is_ok());
-            if self.last.as_ref() != Some(&built) {
+            if self.last.as_ref() != Some(&built) || self.variables != variables {
+                self.variables = variables;
                 return self.last.insert(built).clone();
             }
         }

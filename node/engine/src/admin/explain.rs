@@ -205,7 +205,11 @@ fn index(deployment: &Deployment, table: &str, physical: &str) -> Option<(String
     let found = indexes
         .iter()
         .find(|(name, _)| deployment.stored_index(table, name) == physical);
-    found.map(|(name, index)| (name.clone(), index.on.clone()))
+    found.map(|(name, index)| {
+        let ranked = index.search.iter().flat_map(|_| ["word", "rank"]);
+        let fields = index.on.iter().cloned().chain(ranked.map(str::to_owned));
+        (name.clone(), fields.collect())
+    })
 }
 
 /// The first [`LISTED`] reads of an evaluation, and the number omitted.

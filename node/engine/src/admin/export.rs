@@ -145,6 +145,7 @@ impl Exporter {
             revision: self.source.revision,
             trimmed_ms: receipt::trimmed_ms(&*self.view)?,
             cells: self.source.cells,
+            migrations: deploy::migrations::all(&*self.view)?,
         };
         push(out, &Line::Header(header))?;
         let Some((hash, ..)) = deploy::active(&*self.view)? else {

@@ -4,6 +4,8 @@
 //! present, so that none is evaluated over partial data, and the exported roots come last. A
 //! progress record makes every step safe to resend.
 
+use std::ops::Bound;
+
 use flower_api::{
     Revision,
     export::{Counts, Header, Imported, Line, Receipt as ReceiptLine, Root, Row as RowLine},
@@ -24,6 +26,7 @@ use crate::{
     deploy::{
         Deployment,
         fill::{FillError, Filler},
+        migrations,
     },
     error::ViewError,
     jobs::{counts, is_hidden},
@@ -158,6 +161,34 @@ pub fn trimmed(view: &dyn View, header: &Header, out: &mut PatchBuilder) -> Resu
     Ok(())
 }
 
+/// Replaces the progress of all migrations with the export's, including any that `out` starts.
+///
+/// # Errors
+/// When the state cannot be read.
+pub fn migrated(view: &dyn View, header: &Header, out: &mut PatchBuilder) -> Result<(), ViewError> {
+    let written = out.range(Space::Meta, Bound::Unbounded, Bound::Unbounded);
+    let written = written.map(|((_, key), _)| key.to_vec());
+    let mut stale: Vec<_> = written
+        .filter(|key| key.starts_with(meta::MIGRATION))
+        .collect();
+    stale.extend(
+        migrations::all(view)?
+            .keys()
+            .map(|name| migrations::key(name)),
+    );
+    for key in stale {
+        out.delete(Space::Meta, key);
+    }
+    for (name, progress) in &header.migrations {
+        out.put(
+            Space::Meta,
+            migrations::key(name),
+            migrations::encode(progress),
+        );
+    }
+    Ok(())
+}
+
 /// Parses the lines of a page.
 ///
 /// # Errors
@@ -262,6 +293,7 @@ fn put_row(
     let declared =
         declared.ok_or_else(|| "the application does not declare this table".to_owned())?;
     let mut row = record::parse(table, line.value.get())?;
+    record::rename(&declared.renamed, &mut row);
     let body = record::canonical(table, declared, &mut row)?;
     let mut filler = Filler::new(view, patch, None, line.version);
     for index in deployment.indexes(table, declared) {
@@ -369,7 +401,7 @@ fn rows_after(
     let range = KeyRange::of_prefix(&record::table_prefix(table));
     let after = after.map(|id| record::row_key(table, id));
     let from = match &after {
-        Some(key) => std::ops::Bound::Excluded(&key[..]),
+        Some(key) => Bound::Excluded(&key[..]),
         None => range.from.as_ref().map(Vec::as_slice),
     };
     let to = range.to.as_ref().map(Vec::as_slice);

@@ -127,7 +127,7 @@ pub fn look(source: &str, manifest: &Manifest, limits: &Limits) -> Result<Found,
         advice: [
             hidden(source, &texts.hidden),
             advice(manifest),
-            asynchronous(source, code),
+            Vec::from_iter(asynchronous(source, code).filter(|_| manifest.actions.is_empty())),
             globals::warnings(source, |name| isolate.has_global(name)),
             state::warnings(source, code, texts.derived.iter().chain(&texts.handlers)),
         ]
@@ -143,31 +143,36 @@ fn place(source: &str, derived: &str, text: &str) -> Option<usize> {
     after.or_else(|| source.find(text))
 }
 
-/// Warns about queries and mutations that are not exported.
+/// Warns about functions that are not exported.
 fn hidden(source: &Source, functions: &[(String, String)]) -> Vec<String> {
     let reported = functions.iter().map(|(kind, text)| {
         let line = source.text.find(text).map(|at| source.location(at));
         let line = line.map_or_else(String::new, |line| format!("{line}: "));
-        format!("{line}a {kind} is not exported and cannot be called")
+        let article = if kind.starts_with(['a', 'e']) {
+            "an"
+        } else {
+            "a"
+        };
+        format!("{line}{article} {kind} is not exported and cannot be called")
     });
     reported.collect()
 }
 
 /// Warns about the first async function. One without `await` passes the run-time checks, yet its
 /// result is truthy whatever it returns.
-fn asynchronous(source: &Source, code: &str) -> Vec<String> {
+fn asynchronous(source: &Source, code: &str) -> Option<String> {
     let tokens = tokens(code);
     let starts_function = |first: char| first == '(' || first == '_' || first.is_alphabetic();
     let found = tokens
         .windows(2)
         .find(|pair| pair[0].text == "async" && pair[1].text.starts_with(starts_function));
-    Vec::from_iter(found.map(|pair| {
+    found.map(|pair| {
         format!(
             "{}: an async function returns a promise, which cannot be awaited here and \
              counts as true in any condition; remove async",
             source.location(pair[0].at)
         )
-    }))
+    })
 }
 
 fn advice(manifest: &Manifest) -> Vec<String> {

@@ -36,7 +36,8 @@ pub fn push_number(out: &mut Vec<u8>, number: f64) {
     out.extend_from_slice(&ordered.to_be_bytes());
 }
 
-fn push_text(out: &mut Vec<u8>, text: &str) {
+/// Appends a string.
+pub fn push_text(out: &mut Vec<u8>, text: &str) {
     out.push(TEXT);
     push_bytes(out, text.as_bytes());
 }

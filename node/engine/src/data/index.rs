@@ -1,7 +1,8 @@
 //! The records that a row contributes to an index: its entries and its share of the totals.
 //!
 //! An entry's key is the index prefix, the encoded fields and the row id. The key of a totals
-//! record is the totals prefix and zero or more leading fields.
+//! record is the totals prefix and zero or more leading fields. A text index has an entry for each
+//! term, with the term and its negated weight between the fields and the id.
 
 use std::collections::{BTreeMap, btree_map::Entry};
 
@@ -15,6 +16,7 @@ use serde_json::Value;
 use super::{
     codec,
     record::{self, Row},
+    text,
     totals::Totals,
 };
 use crate::error::ViewError;
@@ -35,6 +37,8 @@ pub(crate) struct StoredIndex<'a> {
     pub declared: &'a Index,
     /// Supplies the defaults of fields that older rows lack.
     pub fields: &'a [(String, FieldType)],
+    /// The former names of fields, which older rows still use.
+    pub renamed: &'a BTreeMap<String, String>,
 }
 
 /// One row's contribution to an index. The default is that of a missing row.
@@ -47,12 +51,41 @@ pub(crate) struct Entries {
 }
 
 impl<'a> StoredIndex<'a> {
-    fn value(&self, row: &'a Row, field: &str) -> &'a Value {
+    pub fn value(&self, row: &'a Row, field: &str) -> &'a Value {
         let default = || {
             let (_, ty) = self.fields.iter().find(|(name, _)| name == field)?;
             ty.default_value()
         };
-        row.get(field).or_else(default).unwrap_or(&Value::Null)
+        let former = || row.get(self.renamed.get(field)?);
+        let found = row.get(field).or_else(former).or_else(default);
+        found.unwrap_or(&Value::Null)
+    }
+
+    /// The terms of a row that `keep` selects, with their weights; none in an ordered index.
+    pub fn terms(&self, row: &'a Row, keep: impl Fn(&str) -> bool) -> BTreeMap<String, u32> {
+        let fields = self
+            .declared
+            .search
+            .iter()
+            .flat_map(|search| &search.fields);
+        let values = fields.map(|(field, weight)| (self.value(row, field), *weight));
+        text::weights(values, keep)
+    }
+
+    fn text_entries(&self, row: &'a Row, id: &str) -> Result<Entries, String> {
+        let scope = self.key(row, "", None)?;
+        let key = |(term, weight): (String, u32)| {
+            let mut key = scope.clone();
+            codec::push_text(&mut key, &term);
+            codec::push_number(&mut key, -f64::from(weight));
+            key.extend_from_slice(id.as_bytes());
+            self.check_size(key)
+        };
+        let keys = self.terms(row, |_| true).into_iter().map(key);
+        Ok(Entries {
+            keys: keys.collect::<Result<_, _>>()?,
+            summed: Vec::new(),
+        })
     }
 
     /// A row's entries: one for each distinct item of a list field, and otherwise one.
@@ -63,6 +96,9 @@ impl<'a> StoredIndex<'a> {
         let Some(row) = row else {
             return Ok(Entries::default());
         };
+        if self.declared.search.is_some() {
+            return self.text_entries(row, id);
+        }
         let on = &self.declared.on;
         let list = on
             .iter()
@@ -107,6 +143,11 @@ impl<'a> StoredIndex<'a> {
             }
         }
         key.extend_from_slice(id.as_bytes());
+        self.check_size(key)
+    }
+
+    fn check_size(&self, key: Vec<u8>) -> Result<Vec<u8>, String> {
+        let (table, physical) = (self.table, self.physical);
         let (bytes, most) = (record::counted_bytes(&key, physical), limits::KEY_BYTES);
         if bytes > most {
             return Err(format!(

@@ -110,6 +110,8 @@ pub mod meta {
     pub const JOB_COUNTS: &[u8] = b"jobs\0";
     /// Prefix of the next run of a cron schedule, followed by its name.
     pub const CRON: &[u8] = b"cron\0";
+    /// Prefix of the JSON progress of a migration, followed by its name.
+    pub const MIGRATION: &[u8] = b"migration\0";
     /// Checksum of the export that was imported last.
     pub const IMPORTED: &[u8] = b"imported";
 }

@@ -134,7 +134,8 @@ fn finish(
     })
 }
 
-fn push_checked(
+/// Appends the value of a condition.
+pub(crate) fn push_checked(
     key: &mut Vec<u8>,
     field: &str,
     ty: &FieldType,

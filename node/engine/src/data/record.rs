@@ -91,6 +91,7 @@ pub(crate) fn index_key(
         physical,
         declared,
         fields: &[],
+        renamed: &BTreeMap::new(),
     };
     Ok(index.entries(Some(row), id)?.keys.remove(0))
 }
@@ -123,8 +124,25 @@ pub(crate) fn object_json<'a>(fields: impl Iterator<Item = (&'a str, Value)>) ->
     String::from_utf8(json).unwrap_or_default()
 }
 
-/// Adds the defaults of fields that were declared after the row was last written.
-pub(crate) fn with_defaults(table: &Table, body: String) -> Option<String> {
+/// Moves the fields that a row stores under their former names.
+pub(crate) fn rename(renamed: &BTreeMap<String, String>, row: &mut Row) {
+    for (field, former) in renamed {
+        if !row.contains_key(field)
+            && let Some(at) = row.keys().position(|key| key == former)
+            && let Some(value) = row.shift_remove(former)
+        {
+            row.shift_insert(at, field.clone(), value);
+        }
+    }
+}
+
+/// Applies the renames and defaults that were declared after the row was last written.
+pub(crate) fn with_defaults(table: &Table, mut body: String) -> Option<String> {
+    if (table.renamed.values()).any(|former| body.contains(&format!("\"{former}\":"))) {
+        let mut row = plain::object(&body).ok()?;
+        rename(&table.renamed, &mut row);
+        body = serde_json::to_string(&row).ok()?;
+    }
     if table
         .fields
         .iter()

@@ -1,7 +1,10 @@
 //! The stored state of a backfill: its progress and remaining steps. It is a replicated record, so
 //! it survives leader changes.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    borrow::Cow,
+    collections::{BTreeMap, BTreeSet, VecDeque},
+};
 
 use bytes::Bytes;
 use flower_api::{
@@ -17,7 +20,7 @@ use crate::{
         cell::Generation,
         index::StoredIndex,
         key::{Space, meta},
-        record::Row,
+        record::{self, Row},
         types::{self, Errors},
         view::View,
     },
@@ -36,6 +39,9 @@ pub(crate) struct NewIndex {
     /// The fields that it uses and that have defaults.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub defaults: Vec<(String, FieldType)>,
+    /// The former names of the table's fields.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<String, String>,
 }
 
 impl NewIndex {
@@ -45,6 +51,7 @@ impl NewIndex {
             physical: &self.physical,
             declared: &self.declared,
             fields: &self.defaults,
+            renamed: &self.renamed,
         }
     }
 }
@@ -61,13 +68,20 @@ pub(crate) struct Fitting {
     pub fields: Vec<(String, FieldType)>,
     /// A human-readable description of the change.
     pub what: String,
+    /// The former names of the table's fields.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<String, String>,
 }
 
 impl Fitting {
     /// Why this row prevents the deployment; `None` if it is valid.
     pub(crate) fn misfit(&self, id: &str, row: &Row) -> Option<String> {
         let mut errors = Errors::default();
-        types::check_fields(&self.fields, row, "", &mut errors);
+        let mut row = Cow::Borrowed(row);
+        if !self.renamed.is_empty() {
+            record::rename(&self.renamed, row.to_mut());
+        }
+        types::check_fields(&self.fields, &row, "", &mut errors);
         if errors.0.is_empty() {
             return None;
         }

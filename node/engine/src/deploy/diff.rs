@@ -1,6 +1,9 @@
 //! Computes the differences between two manifests, and which of them can invalidate rows.
 
-use flower_api::manifest::{Derived, FieldType, Index, Manifest, Materialize, Table};
+use flower_api::{
+    actions::Action,
+    manifest::{Derived, FieldType, Index, Manifest, Materialize, Table},
+};
 
 use crate::data::types;
 
@@ -113,16 +116,46 @@ pub(super) fn stored_type(old: Option<&FieldType>, new: &FieldType) -> FieldType
     }
 }
 
-/// The fields with defaults that an index sorts by or sums.
+/// The fields with defaults that an index uses.
 pub(super) fn defaults_of(table: &Table, index: &Index) -> Vec<(String, FieldType)> {
-    let used = index.on.iter().chain(&index.sum);
+    let used = index.fields();
     let field = |name: &String| Some((name.clone(), table.field(name)?.clone()));
     used.filter_map(field)
         .filter(|(_, ty)| ty.default_value().is_some())
         .collect()
 }
 
+/// The table with the field names that it has in `new`.
+pub(super) fn with_new_names(old: &Table, new: &Table) -> Table {
+    let mut table = old.clone();
+    for (field, former) in (new.renamed.iter()).filter(|(field, _)| old.field(field).is_none()) {
+        let found = table.fields.iter_mut().find(|(name, _)| name == former);
+        found
+            .into_iter()
+            .for_each(|(name, _)| name.clone_from(field));
+    }
+    table
+}
+
+fn renames(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
+    for (field, former) in &new.renamed {
+        if old.field(former).is_some() && old.field(field).is_none() {
+            let (table, what) = (name.to_owned(), format!("renames '{former}' to '{field}'"));
+            out.push(Change::Fits { table, what });
+        }
+    }
+    for (field, former) in &old.renamed {
+        if new.renamed.get(field) != Some(former) {
+            let what = format!("stops reading '{field}' under its former name '{former}'");
+            let table = name.to_owned();
+            out.push(Change::Breaks { table, what });
+        }
+    }
+}
+
 fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
+    renames(name, old, new, out);
+    let old = &with_new_names(old, new);
     let mut add = |fits: bool, what: String| {
         let table = name.to_owned();
         out.push(match fits {
@@ -163,6 +196,9 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
             }
         }
     }
+    if old.on_delete != new.on_delete {
+        add(true, "changes its onDelete rules".into());
+    }
     for (field, _) in old.fields.iter().filter(|(f, _)| new.field(f).is_none()) {
         add(false, format!("removes the field '{field}'"));
     }
@@ -170,14 +206,18 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
 
 fn indexes(name: &str, old: Option<&Table>, new: &Table, out: &mut Vec<Change>) {
     let table = name.to_owned();
-    // An index is rebuilt when a default changes, because older rows are indexed by it.
+    // An index is rebuilt when a default or a former name changes, because older rows are
+    // indexed by those.
     let definition = |table: &Table, index: &str| {
         let declared = table.indexes.get(index)?;
         let defaults = defaults_of(table, declared).into_iter();
         let defaults: Vec<_> = defaults
             .map(|(name, ty)| (name, ty.default_value().cloned()))
             .collect();
-        Some((declared.clone(), defaults))
+        let former = declared
+            .fields()
+            .map(|field| table.renamed.get(field).cloned());
+        Some((declared.clone(), defaults, Vec::from_iter(former)))
     };
     let changed =
         |index: &str| old.and_then(|old| definition(old, index)) != definition(new, index);
@@ -189,7 +229,10 @@ fn indexes(name: &str, old: Option<&Table>, new: &Table, out: &mut Vec<Change>) 
     }
     for (index, declared) in &new.indexes {
         if changed(index) {
-            let (table, index, on) = (table.clone(), index.clone(), declared.on.clone());
+            let used = declared
+                .fields()
+                .filter(|field| declared.on.contains(field) || !declared.sum.contains(field));
+            let (table, index, on) = (table.clone(), index.clone(), used.cloned().collect());
             out.push(Change::AddIndex { table, index, on });
         }
     }
@@ -260,6 +303,34 @@ fn code(old: &Manifest, new: &Manifest, out: &mut Vec<Change>) {
     }
 }
 
+fn actions(old: &Manifest, new: &Manifest, out: &mut Vec<Change>) {
+    let mut add = |what: String| out.push(Change::Code(what));
+    let kind = |action: &Action| {
+        if action.endpoint {
+            "endpoint"
+        } else {
+            "action"
+        }
+    };
+    for (name, action) in &new.actions {
+        match old.actions.get(name) {
+            None => add(format!("adds {} {name}", kind(action))),
+            Some(before) if before != action => {
+                add(format!(
+                    "changes the declaration of {} {name}",
+                    kind(action)
+                ));
+            }
+            Some(_) => {}
+        }
+    }
+    for (name, action) in &old.actions {
+        if !new.actions.contains_key(name) {
+            add(format!("removes {} {name}", kind(action)));
+        }
+    }
+}
+
 /// All differences from `old` to `new`.
 pub(super) fn diff(old: &Manifest, new: &Manifest) -> Vec<Change> {
     let mut out = Vec::new();
@@ -284,6 +355,7 @@ pub(super) fn diff(old: &Manifest, new: &Manifest) -> Vec<Change> {
     }
     derived(old, new, &mut out);
     code(old, new, &mut out);
+    actions(old, new, &mut out);
     out.extend(super::jobs::changes(old, new).into_iter().map(Change::Code));
     out
 }

@@ -127,7 +127,8 @@ fn is_unchanged(before: &Manifest, after: &Manifest, input: &str) -> bool {
     let (table, index) = input.split_once('.').unwrap_or((input, ""));
     let tables = before.tables.get(table).zip(after.tables.get(table));
     tables.is_some_and(|(old, new)| {
-        old.fields == new.fields && old.indexes.get(index) == new.indexes.get(index)
+        (&old.fields, &old.renamed) == (&new.fields, &new.renamed)
+            && old.indexes.get(index) == new.indexes.get(index)
     })
 }
 

@@ -14,7 +14,7 @@ use super::{
     Deployment,
     build::{self, Build, FailedBuild, NewIndex, Step},
     fill::{FillError, Filler},
-    kept, plan, record as stored, walk,
+    kept, migrations, plan, record as stored, walk,
 };
 use crate::{
     data::{
@@ -255,6 +255,8 @@ fn finish(
         &build.hash,
         (&next.manifest, &build.kept),
     )?;
+    let old = Some(&running.manifest);
+    migrations::activate(view, &mut patch, old, &next.manifest, revision)?;
     let (hash, by) = (build.hash.clone(), build.managed_by.clone());
     plan::activate(&mut patch, hash, revision, by);
     Ok(Page {

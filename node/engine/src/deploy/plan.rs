@@ -15,8 +15,8 @@ use flower_api::{
 use super::{
     DeployError, Deployment, PlannedDeployment,
     build::{self, Build, Fitting, NewIndex, Step},
-    diff::{Change, defaults_of, diff, stored_type},
-    history, kept,
+    diff::{Change, defaults_of, diff, stored_type, with_new_names},
+    history, kept, migrations,
     record::{self as stored, Active},
     walk,
 };
@@ -96,13 +96,10 @@ pub(super) fn plan(
     let bundle = stored::encode_bundle(revision, source, manifest, names, planner.generation);
     patch.put(Space::Deploy, hash.clone().into_bytes(), bundle);
     if immediate {
-        replace(
-            view,
-            &mut patch,
-            before.as_deref(),
-            &hash,
-            (manifest, &planner.kept),
-        )?;
+        let next = (manifest, &planner.kept);
+        replace(view, &mut patch, before.as_deref(), &hash, next)?;
+        let old = before.as_ref().map(|before| &before.manifest);
+        migrations::activate(view, &mut patch, old, manifest, revision)?;
         activate(&mut patch, hash.clone(), revision, managed_by);
         return Ok(done(patch, hash, planner.changes, true));
     }
@@ -291,7 +288,9 @@ impl<'a> Planner<'a> {
     fn run(&mut self) -> Result<(), DeployError> {
         let nothing = Manifest::default();
         let old = self.before.as_ref().map_or(&nothing, |b| &b.manifest);
-        let differences = diff(old, &self.manifest);
+        let mut differences = diff(old, &self.manifest);
+        let migrations = migrations::changes(self.view, old, &self.manifest)?;
+        differences.extend(migrations.into_iter().map(Change::Code));
         if differences.is_empty() {
             self.changes.push("changes code only".into());
         }
@@ -353,16 +352,10 @@ impl<'a> Planner<'a> {
             known.what = format!("{}, {what}", known.what);
             return;
         }
-        let old = self
-            .before
-            .as_ref()
-            .and_then(|old| old.manifest.tables.get(&table));
-        let fields = self
-            .manifest
-            .tables
-            .get(&table)
-            .into_iter()
-            .flat_map(|new| &new.fields);
+        let new = &self.manifest.tables[&table];
+        let old = (self.before.as_ref()).and_then(|old| old.manifest.tables.get(&table));
+        let old = old.map(|old| with_new_names(old, new));
+        let old = old.as_ref();
         let stored = |(name, ty): &(String, FieldType)| {
             (
                 name.clone(),
@@ -370,7 +363,8 @@ impl<'a> Planner<'a> {
             )
         };
         self.fitting.push(Fitting {
-            fields: fields.map(stored).collect(),
+            fields: new.fields.iter().map(stored).collect(),
+            renamed: new.renamed.clone(),
             table,
             what,
         });
@@ -440,6 +434,7 @@ impl<'a> Planner<'a> {
         let declared = fields.indexes[index].clone();
         self.indexes.push(NewIndex {
             defaults: defaults_of(fields, &declared),
+            renamed: fields.renamed.clone(),
             table,
             physical,
             declared,

@@ -20,7 +20,7 @@ pub struct Declarations {
 }
 
 impl Declarations {
-    /// The active deployment of a partition, if it declares jobs.
+    /// The active deployment of a partition, if it declares jobs or migrations.
     ///
     /// # Errors
     /// If the state cannot be read.
@@ -33,7 +33,8 @@ impl Declarations {
             if self.loaded.len() >= MAX_BUNDLES {
                 self.loaded.clear();
             }
-            let full = deploy::load(view, &key.0)?.filter(|d| !d.manifest.jobs.is_empty());
+            let full = deploy::load(view, &key.0)?
+                .filter(|d| !(d.manifest.jobs.is_empty() && d.manifest.migrations.is_empty()));
             let light = full.map(|full| Deployment {
                 source: "".into(),
                 ..Arc::unwrap_or_clone(full)

@@ -59,5 +59,6 @@ fn table(payload: FieldType) -> Table {
     Table {
         fields: fields.map(|(name, ty)| (name.to_owned(), ty)).into(),
         indexes: [index(BY_DUE, "dueAt"), index(BY_KEY, "key")].into(),
+        ..Table::default()
     }
 }

@@ -1,8 +1,18 @@
-// Returns the handlers of the built-in functions, which builtin.rs declares.
+// Returns the handlers of the built-in functions, which builtin.rs declares, and of migrations.
 /** @import { Writer } from "@flower/sdk" */
 /** @typedef {Record<string, Writer<Record<string, unknown>>>} Database */
 /** @typedef {{ op: string, id: string, row: Record<string, unknown>, remove?: string[] }} Write */
-(/** @type {string[]} */ tables, /** @type {typeof import("@flower/sdk").fault} */ fault) => {
+/** @typedef {{ name: string, table: string, handler: (row: object, tx: Database) => unknown }} Migration */
+/** @typedef {{ field: string, op: string, value?: unknown }} Condition */
+/** @typedef {{ table: string, cursor?: string, size?: number, desc?: boolean, where?: Condition[] }} PageArgs */
+(
+  /** @type {string[]} */ tables,
+  /** @type {typeof import("@flower/sdk").fault} */ fault,
+  /** @type {Migration[]} */ migrations,
+) => {
+  /** The rows that one page of a filtered table examines. */
+  const SCANNED = 2_000;
+
   /**
    * @param {Database} db
    * @param {string} table
@@ -24,12 +34,74 @@
     return id;
   }
 
+  /**
+   * @param {Record<string, unknown>} row
+   * @param {Condition} condition
+   */
+  function holds(row, { field, op, value = null }) {
+    const actual = row[field] ?? null;
+    const equals = (/** @type {unknown} */ one) => JSON.stringify(one) === JSON.stringify(value);
+    if (op === "eq" || op === "ne") return equals(actual) === (op === "eq");
+    if (op === "contains") {
+      if (Array.isArray(actual)) return actual.some(equals);
+      return typeof actual === "string" && actual.toLowerCase().includes(String(value).toLowerCase());
+    }
+    if (actual === null || value === null || value === undefined || typeof actual !== typeof value) return false;
+    if (equals(actual)) return op.endsWith("e");
+    return op.startsWith("gt") ? actual > value : actual < value;
+  }
+
+  /**
+   * A page can be short of its size, or empty, and still have a cursor.
+   * @param {Database} db
+   * @param {PageArgs} args
+   */
+  function page(db, { table, cursor, size = 50, desc, where }) {
+    const all = open(db, table).range();
+    const range = desc ? all.desc() : all;
+    if (!where?.length) return range.page({ cursor, size });
+    const rows = [];
+    /** @type {string | null | undefined} */
+    let next = cursor;
+    for (let scanned = 0; scanned < SCANNED && rows.length < size && next !== null; ) {
+      /** @type {{ rows: readonly Record<string, unknown>[], cursor: string | null }} */
+      const chunk = range.page({ cursor: next, size: size - rows.length });
+      rows.push(...chunk.rows.filter((row) => where.every((condition) => holds(row, condition))));
+      scanned += chunk.rows.length;
+      next = chunk.cursor;
+    }
+    return { rows, cursor: next };
+  }
+
+  /** @type {(migration: Migration) => (tx: Database, args: { range: object, size: number }) => unknown} */
+  const batch =
+    ({ table, handler }) =>
+    (tx, { range, size }) => {
+      const rows = /** @type {{ id: string }[]} */ (tx[table].range(range).take(size).all());
+      for (const { id } of rows) {
+        try {
+          // The handler may have changed this row while it migrated an earlier one.
+          const row = tx[table].get(id);
+          const changes = row && handler(row, tx);
+          if (changes === undefined || changes === null) continue;
+          if (typeof changes !== "object") throw new TypeError("a migration returns the fields to change, or nothing");
+          tx[table].patch(id, changes);
+        } catch (error) {
+          const { name = "Error", message = String(error), stack } = Object(error);
+          throw { name, message: `row ${id}: ${message}`, stack };
+        }
+      }
+      return { rows: rows.length, last: rows.at(-1)?.id };
+    };
+
   return {
-    /** @type {(db: Database, args: { table: string, cursor?: string, size?: number, desc?: boolean }) => unknown} */
-    "__tables.page": (db, { table, cursor, size, desc }) => {
-      const range = open(db, table).range();
-      return (desc ? range.desc() : range).page({ cursor, size });
+    ...Object.fromEntries(migrations.map((migration) => [`__migration.${migration.name}`, batch(migration)])),
+    /** @type {(tx: Record<symbol, (...args: unknown[]) => unknown>, args: Record<string, unknown>) => unknown} */
+    "__actions.job": (tx, { name, method, value, options }) => {
+      const result = tx[Symbol.for("flower.job")](name, method, value, options);
+      return method === "claim" ? result : null;
     },
+    "__tables.page": page,
     /** @type {(tx: Database, args: { table: string, writes: Write[] }) => unknown} */
     "__tables.write": (tx, { table, writes }) => {
       const rows = open(tx, table);

@@ -1,5 +1,5 @@
-//! Declarations of the functions that every application has, for the console and the table
-//! commands. They require the admin token. Their handlers are in `builtin.js`.
+//! Declarations of the functions that every application has, for the console, the table commands
+//! and the runner of scheduled actions. They require the admin token. Their handlers are in `builtin.js`.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
@@ -16,7 +16,13 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
         ["row", optional(of("json"))],
         ["remove", optional(json!({ "type": "list", "item": of("text") }))],
     ]));
+    let condition = record(json!([
+        ["field", of("text")],
+        ["op", { "type": "oneOf", "values": ["eq", "ne", "gt", "gte", "lt", "lte", "contains"] }],
+        ["value", optional(of("json"))],
+    ]));
     let declarations = json!({
+        "__actions.job": { "kind": "mutation", "internal": true },
         "__tables.page": {
             "kind": "query",
             "internal": true,
@@ -26,6 +32,7 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
                 ["cursor", optional(of("text"))],
                 ["size", optional(json!({ "type": "int", "min": 1 }))],
                 ["desc", optional(of("bool"))],
+                ["where", optional(json!({ "type": "list", "item": condition, "max": 16 }))],
             ])),
         },
         "__tables.write": {

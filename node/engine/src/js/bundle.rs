@@ -1,11 +1,16 @@
 //! Builds a validated [`Manifest`] from the SDK's description of a bundle.
 
+mod actions;
+mod rules;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
+    actions::{Action, Variable},
     jobs::{Declaration, MAX_DECLARATIONS},
     limits,
     manifest::{Derived, FieldType, Function, Index, Manifest, Materialize, Table},
+    migrations::Migration,
 };
 use serde::Deserialize;
 
@@ -27,6 +32,9 @@ struct Described {
     derived: Vec<(String, Derived)>,
     functions: Vec<(String, Function)>,
     jobs: Vec<(String, Declaration, FieldType)>,
+    actions: Vec<(String, Action, actions::Retries)>,
+    variables: Vec<(String, Variable)>,
+    migrations: Vec<Migration>,
     problems: Vec<String>,
     /// Arguments and options in declarations that have no effect.
     ignored: Vec<String>,
@@ -65,8 +73,17 @@ pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, Bund
         }
     }
     manifest.functions = described.functions.into_iter().collect::<BTreeMap<_, _>>();
+    manifest.migrations = described.migrations;
     check(&manifest, &mut problems);
+    rules::check_migrations(&manifest, &mut problems);
+    rules::add_indexes(&mut manifest);
     add_jobs(&mut manifest, described.jobs, &mut problems);
+    actions::add(&mut manifest, described.actions, &mut problems);
+    actions::add_variables(&mut manifest, described.variables, &mut problems);
+    if manifest.functions.is_empty() && manifest.actions.is_empty() {
+        let advice = "add `export const name = query({…}, (db, args) => …)`";
+        problems.insert(0, format!("the bundle exports no functions; {advice}"));
+    }
     if problems.is_empty() {
         Ok(manifest)
     } else {
@@ -95,12 +112,6 @@ fn add_jobs(
 }
 
 fn check(manifest: &Manifest, problems: &mut Vec<String>) {
-    if manifest.functions.is_empty() {
-        problems.push(
-            "the bundle exports no functions; add `export const name = query({…}, (db, args) => …)`"
-                .into(),
-        );
-    }
     if manifest.tables.len() > limits::TABLES {
         let (n, most) = (manifest.tables.len(), limits::TABLES);
         problems.push(format!(
@@ -110,6 +121,7 @@ fn check(manifest: &Manifest, problems: &mut Vec<String>) {
     for (name, table) in &manifest.tables {
         check_name("a table", name, problems);
         check_table(manifest, name, table, problems);
+        rules::check_fields(name, table, problems);
     }
     if manifest.derived.len() > limits::TABLES {
         let (n, most) = (manifest.derived.len(), limits::TABLES);
@@ -202,7 +214,10 @@ fn check_index(
     problems: &mut Vec<String>,
 ) {
     let at = format!("index {name}.{index}");
-    if declared.on.is_empty() || declared.on.len() > limits::INDEX_FIELDS {
+    rules::check_search(&at, declared, table, problems);
+    if declared.on.is_empty() && declared.search.is_none()
+        || declared.on.len() > limits::INDEX_FIELDS
+    {
         problems.push(format!(
             "{at} must name 1 to {} fields",
             limits::INDEX_FIELDS

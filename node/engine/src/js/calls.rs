@@ -30,6 +30,8 @@ const LOG_CHARS: usize = 4_000;
 
 /// The name of the error that a violation of a unique index throws.
 pub(super) const UNIQUE_ERROR: &str = "UniqueError";
+/// The name of the error that a rule of `onDelete: "restrict"` throws.
+pub(super) const RESTRICT_ERROR: &str = "RestrictError";
 
 fn kind_name(kind: FunctionKind) -> &'static str {
     match kind {
@@ -55,6 +57,12 @@ pub(super) fn find<'a>(
         Some(function) => {
             let (is, asked) = (kind_name(function.kind), kind_name(kind));
             format!("'{shown}' is a {is}, not a {asked}")
+        }
+        None if manifest.actions.contains_key(name) => {
+            format!(
+                "'{shown}' is an action or an endpoint, not a {}",
+                kind_name(kind)
+            )
         }
         None => {
             let same = manifest.functions.iter().filter(|(_, f)| f.kind == kind);
@@ -249,6 +257,9 @@ fn error(name: &str, json: &str, bad_cursor: bool) -> Failure {
     }
     if thrown.name == UNIQUE_ERROR {
         return problem::unique_violation(thrown.message).into();
+    }
+    if thrown.name == RESTRICT_ERROR {
+        return problem::row_referenced(thrown.message).into();
     }
     if let Some(over) = derived_limit(&thrown) {
         return over.into();

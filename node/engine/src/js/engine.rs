@@ -12,7 +12,7 @@ use rquickjs::{
 };
 
 use super::{
-    BundleError, Stamp, callee, collation,
+    BundleError, Stamp, callee, collation, console,
     globals::Globals,
     heap::{Blocks, Heap},
     host::{self, Slot},
@@ -29,9 +29,17 @@ const JSON: &str = include_str!("json.js");
 const BUILTIN: &str = include_str!("builtin.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
-const SDK_JOBS: &str = include_str!("../../../sdk/jobs.js");
-/// The resolved name of the SDK's `./jobs.js` import.
-const SDK_JOBS_NAME: &str = "@flower/jobs.js";
+const SEARCH: &str = include_str!("search.js");
+/// The modules that the SDK imports, by resolved name.
+const SDK_PARTS: [(&str, &str); 3] = [
+    (
+        "@flower/actions.js",
+        include_str!("../../../sdk/actions.js"),
+    ),
+    ("@flower/jobs.js", include_str!("../../../sdk/jobs.js")),
+    ("@flower/schema.js", include_str!("../../../sdk/schema.js")),
+];
+
 /// The module that an application imports.
 pub(super) const SDK_NAME: &str = "@flower/sdk";
 /// The name of the application's module in stack traces.
@@ -189,12 +197,24 @@ impl Engine {
 
     /// Makes the application's functions callable.
     pub fn serve(&self, manifest: &Manifest) -> Result<(), BundleError> {
-        let tables: BTreeMap<&String, Vec<&String>> = manifest
+        let tables: BTreeMap<&String, BTreeMap<&String, bool>> = manifest
             .tables
             .iter()
             .filter(|(name, _)| !crate::jobs::is_hidden(name))
-            .map(|(name, table)| (name, table.indexes.keys().collect()))
+            .map(|(name, table)| {
+                let visible = table
+                    .indexes
+                    .iter()
+                    .filter(|(name, _)| !name.starts_with("__"));
+                (
+                    name,
+                    visible
+                        .map(|(name, index)| (name, index.search.is_some()))
+                        .collect(),
+                )
+            })
             .collect();
+        let searches = tables.values().flat_map(BTreeMap::values).any(|text| *text);
         let derived: BTreeMap<&String, &str> = manifest
             .derived
             .iter()
@@ -205,7 +225,8 @@ impl Engine {
         let tables = text(serde_json::to_string(&tables))?;
         let derived = text(serde_json::to_string(&derived))?;
         self.ask("load", |function, namespace, sdk| {
-            function.call::<_, ()>((namespace, sdk, tables, derived))
+            let searches = searches.then(|| script(function.ctx(), "search.js", SEARCH));
+            function.call::<_, ()>((namespace, sdk, tables, derived, searches.transpose()?))
         })
     }
 
@@ -247,6 +268,30 @@ impl Engine {
         })
     }
 
+    /// Delivers an event to the running action, runs it until it waits again, and returns the JSON
+    /// of its effects.
+    pub fn deliver(&self, event: &str, stamp: Stamp) -> Result<String, String> {
+        self.meter.stack.begin(&self.context);
+        self.context.with(|ctx| {
+            let step = || -> Result<String, Error> {
+                self.set_stamp(&ctx, stamp)?;
+                let runtime = self.handles.runtime.clone().restore(&ctx)?;
+                runtime
+                    .get::<_, Function>("deliver")?
+                    .call::<_, ()>((event,))?;
+                while self.meter.stopped().is_none() && ctx.execute_pending_job() {}
+                runtime.get::<_, Function>("effects")?.call(())
+            };
+            step().map_err(|error| why(&ctx, &error))
+        })
+    }
+
+    fn set_stamp(&self, ctx: &Ctx<'_>, stamp: Stamp) -> Result<(), Error> {
+        let begin = self.handles.begin.clone().restore(ctx)?;
+        let (low, high) = (stamp.seed as u32, (stamp.seed >> 32) as u32);
+        begin.call((stamp.now_ms as f64, f64::from(low), f64::from(high)))
+    }
+
     fn run(
         &self,
         stamp: Stamp,
@@ -255,9 +300,7 @@ impl Engine {
         self.meter.stack.begin(&self.context);
         self.context.with(|ctx| {
             let (answer, unfinished) = self.meter.promises.track(&ctx, || {
-                let begin = self.handles.begin.clone().restore(&ctx)?;
-                let (low, high) = (stamp.seed as u32, (stamp.seed >> 32) as u32);
-                begin.call::<_, ()>((stamp.now_ms as f64, f64::from(low), f64::from(high)))?;
+                self.set_stamp(&ctx, stamp)?;
                 call(&ctx)
             });
             match (answer.map(outcome), unfinished) {
@@ -301,7 +344,7 @@ impl Engine {
     }
 }
 
-fn outcome(mut answer: String) -> Outcome {
+pub(super) fn outcome(mut answer: String) -> Outcome {
     if answer.is_empty() {
         return Outcome::Broken("the JavaScript runtime returned no result".into());
     }
@@ -320,7 +363,7 @@ fn prepare(
     globals: &Globals,
 ) -> Result<(Handles, Rc<Interrupt>), Error> {
     let (collate, encoder) = (collation::function(ctx)?, plain::encoder(ctx)?);
-    let (charge, log) = (host::charge(ctx, meter)?, host::log(ctx, slot)?);
+    let (charge, log) = (host::charge(ctx, meter)?, console::function(ctx, meter)?);
     let (ambient, host) = (
         host::ambient(ctx, slot)?,
         host::functions(ctx, slot, meter)?,
@@ -344,7 +387,9 @@ fn prepare(
     let builtins: Function = script(ctx, "builtin.js", BUILTIN)?;
     let runtime: Object = runtime.call((host, stamp, encode, builtins))?;
     let invoke: Function = runtime.get("invoke")?;
-    evaluate(ctx, SDK_JOBS_NAME, SDK_JOBS).map_err(|why| Exception::throw_message(ctx, &why))?;
+    for (name, source) in SDK_PARTS {
+        evaluate(ctx, name, source).map_err(|why| Exception::throw_message(ctx, &why))?;
+    }
     let sdk = evaluate(ctx, SDK_NAME, SDK).map_err(|why| Exception::throw_message(ctx, &why))?;
     // A promise's resolve function is a no-op after its first call.
     let (_, idle, _) = ctx.promise()?;

@@ -11,7 +11,13 @@ use std::rc::Rc;
 
 use rquickjs::{Ctx, Error, Function, Object, qjs};
 
-use super::{engine::script, host::Slot, meter::Meter, source_map, tokens::is_word};
+use super::{
+    engine::{SDK_NAME, script},
+    host::Slot,
+    meter::Meter,
+    source_map,
+    tokens::is_word,
+};
 pub(super) use native::Random;
 
 const BINARY: u8 = 1;
@@ -23,7 +29,11 @@ const CRYPTO: u8 = 32;
 /// Includes `DOMException`.
 const BASE64: u8 = 64;
 
-const SCRIPTS: [(u8, &str, &str); 7] = [
+/// `fetch`, timers and `crypto.subtle`. Libraries test for these, so only a bundle that declares
+/// actions has them.
+const ACTIONS: u8 = 128;
+
+const SCRIPTS: [(u8, &str, &str); 11] = [
     (BINARY, "binary.js", include_str!("globals/binary.js")),
     (PROXY, "proxy.js", include_str!("globals/proxy.js")),
     (URL, "url.js", include_str!("globals/url.js")),
@@ -31,12 +41,16 @@ const SCRIPTS: [(u8, &str, &str); 7] = [
     (CLONE, "clone.js", include_str!("globals/clone.js")),
     (CRYPTO, "crypto.js", include_str!("globals/crypto.js")),
     (BASE64, "base64.js", include_str!("globals/base64.js")),
+    (ACTIONS, "events.js", include_str!("globals/events.js")),
+    (ACTIONS, "fetch.js", include_str!("globals/fetch.js")),
+    (ACTIONS, "subtle.js", include_str!("globals/subtle.js")),
+    (ACTIONS, "actions.js", include_str!("globals/actions.js")),
 ];
 
 /// The groups that a word of the bundle requires.
 fn required_by(word: &str) -> u8 {
     match word {
-        "globalThis" | "self" => u8::MAX,
+        "globalThis" | "self" => !ACTIONS,
         "ArrayBuffer" | "DataView" | "Int8Array" | "Uint8Array" | "Uint8ClampedArray"
         | "Int16Array" | "Uint16Array" | "Int32Array" | "Uint32Array" | "BigInt64Array"
         | "BigUint64Array" | "Float16Array" | "Float32Array" | "Float64Array" => BINARY,
@@ -50,6 +64,25 @@ fn required_by(word: &str) -> u8 {
     }
 }
 
+/// Whether a bundle imports `action` or `endpoint` from the SDK, by name or through a namespace.
+fn declares_actions(code: &str) -> bool {
+    let is_declaration = |word: &str| matches!(word, "action" | "endpoint");
+    code.match_indices(SDK_NAME).any(|(end, _)| {
+        let statement = code[..end].rsplit(';').next().unwrap_or_default();
+        let imported = statement.rsplit("import").next().unwrap_or_default();
+        let namespace = imported
+            .split_once('*')
+            .and_then(|(_, rest)| rest.split_whitespace().nth(1));
+        match namespace {
+            Some(name) => ["action", "endpoint"]
+                .iter()
+                .any(|one| code.contains(&format!("{name}.{one}("))),
+            None => (imported.split(['{', ',', '}']))
+                .any(|item| item.split_whitespace().next().is_some_and(is_declaration)),
+        }
+    })
+}
+
 /// The optional globals of one isolate.
 pub(super) struct Globals {
     groups: u8,
@@ -58,9 +91,11 @@ pub(super) struct Globals {
 
 impl Globals {
     pub fn of(bundle: &str) -> Self {
-        let words = source_map::split(bundle).0.split(|c| !is_word(c));
+        let code = source_map::split(bundle).0;
+        let words = code.split(|c| !is_word(c));
+        let least = if declares_actions(code) { u8::MAX } else { 0 };
         Self {
-            groups: words.fold(0, |groups, word| groups | required_by(word)),
+            groups: words.fold(least, |groups, word| groups | required_by(word)),
             random: Random::default(),
         }
     }

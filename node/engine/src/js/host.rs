@@ -8,24 +8,19 @@ use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, object::Property
 
 use super::{
     callee,
-    calls::UNIQUE_ERROR,
+    calls::{RESTRICT_ERROR, UNIQUE_ERROR},
     meter::Meter,
     row::{Row, frozen},
 };
 use crate::{
-    LogScope,
     error::CallError,
     txn::{
         cursor::{BAD_CURSOR, Wanted},
         derived::{Ended, Step},
+        search,
         transaction::{DbError, Transaction},
     },
 };
-
-/// The most lines that one call may log.
-const MOST_LINES: u32 = 100;
-/// Log lines are truncated to this many bytes.
-const LINE_BYTES: usize = 4 << 10;
 
 /// The state of the running call.
 pub(super) struct Running {
@@ -35,7 +30,6 @@ pub(super) struct Running {
     /// Whether an invalid paging cursor threw. If the handler does not catch that, the caller sees
     /// it.
     pub bad_cursor: bool,
-    pub lines: u32,
 }
 
 /// Shares the running call with the host functions. It is empty while a bundle loads.
@@ -64,7 +58,8 @@ fn with<T>(
     }
     act(&mut running.transaction).map_err(|error| match error {
         DbError::Wrong(why) => Exception::throw_type(ctx, &why),
-        DbError::Duplicate(why) => unique_error(ctx, &why).unwrap_or_else(|error| error),
+        DbError::Duplicate(why) => named_error(ctx, UNIQUE_ERROR, &why).unwrap_or_else(|e| e),
+        DbError::Referenced(why) => named_error(ctx, RESTRICT_ERROR, &why).unwrap_or_else(|e| e),
         DbError::BadCursor => {
             running.bad_cursor = true;
             Exception::throw_range(ctx, BAD_CURSOR)
@@ -77,13 +72,10 @@ fn with<T>(
     })
 }
 
-/// Throws a `UniqueError`.
-fn unique_error(ctx: &Ctx<'_>, message: &str) -> Result<Error, Error> {
+/// Throws an error with this name.
+fn named_error(ctx: &Ctx<'_>, name: &str, message: &str) -> Result<Error, Error> {
     let error = Exception::from_message(ctx.clone(), message)?;
-    error.prop(
-        "name",
-        Property::from(UNIQUE_ERROR).writable().configurable(),
-    )?;
+    error.prop("name", Property::from(name).writable().configurable())?;
     Ok(error.throw())
 }
 
@@ -258,6 +250,26 @@ fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Err
             db.between(&wanted(&table, &index, &range, desc, -1.0), &after, &end)
         }
     );
+    acts!(
+        host,
+        ctx,
+        slot,
+        "search",
+        |db, table: String, index: String, texts: Vec<String>, size: f64| {
+            let [text, conditions, cursor, end] =
+                &<[String; 4]>::try_from(texts).unwrap_or_default();
+            let (table, index, size) = (&table, &index, limit(size).unwrap_or(0));
+            db.search(&search::Request {
+                table,
+                index,
+                text,
+                conditions,
+                cursor,
+                end,
+                size,
+            })
+        }
+    );
     let slot = Rc::clone(slot);
     let page = move |ctx: Ctx<'_>,
                      table: String,
@@ -395,28 +407,6 @@ pub(super) fn charge<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Function<
             return Err(Exception::throw_internal(&ctx, "interrupted"));
         }
         Ok(())
-    })
-}
-
-/// `log(level, text)`: writes a line to the node's log.
-pub(super) fn log<'js>(ctx: &Ctx<'js>, slot: &Slot) -> Result<Function<'js>, Error> {
-    let slot = Rc::clone(slot);
-    Function::new(ctx.clone(), move |level: String, text: String| {
-        if let Some(running) = slot.borrow_mut().as_mut() {
-            running.lines += 1;
-            if running.lines > MOST_LINES {
-                return;
-            }
-        }
-        let end = text.floor_char_boundary(LINE_BYTES);
-        let text = &text[..end];
-        let _span = LogScope::enter();
-        match level.as_str() {
-            "error" => tracing::error!(target: "app", "{text}"),
-            "warn" => tracing::warn!(target: "app", "{text}"),
-            "debug" => tracing::debug!(target: "app", "{text}"),
-            _ => tracing::info!(target: "app", "{text}"),
-        }
     })
 }
 

@@ -1,6 +1,7 @@
 //! An isolate is a QuickJS runtime that serves one deployment on one thread. It loads the bundle
 //! once, evaluates calls under limits, and reports when it must be replaced.
 
+mod actions;
 mod owner;
 mod timers;
 
@@ -13,6 +14,7 @@ use std::{
 use flower_api::{
     access::Caller,
     limits,
+    logs::Line,
     manifest::{FunctionKind, Manifest},
     wire::code,
 };
@@ -71,6 +73,7 @@ pub struct Isolate {
     thrown: Option<String>,
     failed_reads: Option<ReadSet>,
     failed_cost: Option<Cost>,
+    rows_read: u64,
 }
 
 impl Isolate {
@@ -102,6 +105,7 @@ impl Isolate {
             thrown: None,
             failed_reads: None,
             failed_cost: None,
+            rows_read: 0,
         })
     }
 
@@ -239,6 +243,8 @@ impl Isolate {
         self.thrown = None;
         self.failed_reads = None;
         self.failed_cost = None;
+        self.rows_read = 0;
+        self.meter.console.borrow_mut().clear();
     }
 
     /// Starts a transaction. All application code runs in one, so this also isolates its owner.
@@ -316,12 +322,14 @@ impl Isolate {
             transaction,
             failure: None,
             bad_cursor: false,
-            lines: 0,
         }));
         self.meter.begin(&limits, deadline);
         self.calls += 1;
         let outcome = act(&self.engine);
         let running = self.slot.borrow_mut().take();
+        self.rows_read = running
+            .as_ref()
+            .map_or(0, |call| call.transaction.cost.rows_read);
         self.spent |= self.meter.stopped().is_some()
             || matches!(outcome, Outcome::Broken(_))
             || self.engine.has_jobs();
@@ -404,6 +412,16 @@ impl Isolate {
         self.thrown.as_deref()
     }
 
+    /// Takes the console output of the last evaluation.
+    pub fn take_console(&mut self) -> Vec<Line> {
+        self.meter.console.take()
+    }
+
+    /// The rows that the last evaluation read, whether or not it succeeded.
+    pub fn rows_read(&self) -> u64 {
+        self.rows_read
+    }
+
     /// The gas used by the last evaluation, or by loading the bundle if there was none.
     pub fn gas(&self) -> u64 {
         self.meter.gas()
@@ -453,7 +471,7 @@ pub(crate) struct Texts {
 fn unbuilt(error: DbError) -> CallError {
     let why = match error {
         DbError::Stop(error) => return *error,
-        DbError::Wrong(why) | DbError::Duplicate(why) => why,
+        DbError::Wrong(why) | DbError::Duplicate(why) | DbError::Referenced(why) => why,
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     };
     CallError::Refused(problem::internal(format!("derived values: {why}")))

@@ -3,6 +3,8 @@
 
 use std::cell::{Cell, RefCell};
 
+use flower_api::logs::Line;
+
 use crate::{
     error::CallError,
     limits::{Deadline, Limits, setting},
@@ -48,6 +50,10 @@ pub(super) struct Meter {
     deadline: RefCell<Deadline>,
     pub stack: Stack,
     pub promises: Promises,
+    /// The console output of the running evaluation.
+    pub console: RefCell<Vec<Line>>,
+    /// Whether this isolate runs actions, and so has no transaction.
+    pub in_action: Cell<bool>,
     /// For tests: the number of allocations until an injected failure, and its reason.
     failing_in: Cell<Option<(u64, Stop)>>,
 }
@@ -66,6 +72,8 @@ impl Meter {
             deadline: RefCell::default(),
             stack: Stack::new(limits.stack_bytes),
             promises: Promises::default(),
+            console: RefCell::default(),
+            in_action: Cell::new(false),
             failing_in: Cell::new(None),
         }
     }
@@ -84,6 +92,12 @@ impl Meter {
         self.stopped.set(None);
         self.owed.set(0);
         self.cells.borrow_mut().clear();
+        self.console.borrow_mut().clear();
+        self.resume(deadline);
+    }
+
+    /// Continues an evaluation under a new deadline.
+    pub fn resume(&self, deadline: &Deadline) {
         *self.deadline.borrow_mut() = deadline.clone();
     }
 

@@ -615,7 +615,10 @@
   // Values that `heritable` moves behind accessors; they must be frozen too.
   const inherited = [];
   hide(globalThis, "self", globalThis);
-  for (const install of extensions) install({ charge, cost, hide, replace, heritable, note, arrayLikes, native });
+  const actions = {};
+  for (const install of extensions) {
+    install({ charge, cost, hide, replace, heritable, note, arrayLikes, native, actions });
+  }
 
   // --- freeze ---------------------------------------------------------------------------------
 
@@ -684,6 +687,7 @@
   }
 
   return {
+    actions,
     now,
     random,
     uuid,

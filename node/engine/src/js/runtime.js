@@ -430,6 +430,8 @@
     return encode(row, name);
   }
 
+  let searchMethod;
+
   function readers(name, indexes) {
     const api = {
       get: unary(`${name}.get`, (id, method) => fromRow(host.get(name, idText(id, method)))),
@@ -437,7 +439,9 @@
       all: nullary(`${name}.all`, FILTER, () => api.range().all()),
       count: nullary(`${name}.count`, FILTER, () => api.range().count()),
     };
-    for (const index of indexes) api[index] = freeze({ range: rangeMethod(name, index, false) });
+    for (const index of keysOf(indexes)) {
+      api[index] = freeze(indexes[index] ? { search: searchMethod(name, index) } : { range: rangeMethod(name, index, false) });
+    }
     return api;
   }
 
@@ -482,7 +486,15 @@
 
   // The methods of timers and queues reach the node through this property of the database.
   const JOB = Symbol.for("flower.job");
-  function job(name, method, value, options) {
+  // The export names of functions, by declaration.
+  const names = new Map();
+  function nameOf(made) {
+    const name = names.get(made);
+    if (name !== undefined) return name;
+    throw new TypeError(`the ${made[KIND]} is not exported; export it, with internal: true to keep clients from calling it`);
+  }
+  function job(owner, method, value, options) {
+    const name = typeof owner === "string" ? owner : nameOf(owner);
     const label = `${name}.${method}`;
     return parse(host.job(name, method, encode(value, label), encode(options, label)));
   }
@@ -555,11 +567,18 @@
     }
   }
 
+  const kindOf = (value) => (typeof value === "object" && value !== null ? value[KIND] : undefined);
+
+  function actions(namespace) {
+    const found = keysOf(namespace).filter((name) => ["action", "endpoint"].includes(kindOf(namespace[name])));
+    return found.map((name) => [name, namespace[name]]);
+  }
+
   function functions(namespace) {
     const found = [];
     for (const name of keysOf(namespace)) {
       const value = namespace[name];
-      const kind = typeof value === "object" && value !== null ? value[KIND] : undefined;
+      const kind = kindOf(value);
       if (kind === "query" || kind === "mutation") found.push([name, value]);
       if (kind !== "queue") continue;
       for (const method of keysOf(value.functions)) found.push([`${name}.${method}`, value.functions[method]]);
@@ -580,7 +599,7 @@
   return freeze({
     // What the bundle declares, as the JSON of a manifest, and what is wrong with it.
     describe(namespace, sdk) {
-      const { tables, values, jobs, problems: ignored } = sdk.declared();
+      const { tables, values, jobs, variables, migrations, problems: ignored } = sdk.declared();
       const problems = [];
       for (const { name, handler } of values) {
         const why = unfit(handler);
@@ -588,7 +607,12 @@
           problems.push(`the function of derived value '${name}' is ${why}; it must be a plain synchronous function`);
         }
       }
-      for (const { name, handler } of timers(sdk)) {
+      for (const [name, { allow }] of actions(namespace)) {
+        if (typeof allow === "function" && (unfit(allow) !== "" || allow.length > 2)) {
+          problems.push(`the allow rule of action '${name}' must be a synchronous function of (caller, args); it has no db`);
+        }
+      }
+      for (const { name, handler } of [...timers(sdk), ...migrations]) {
         const why = unfit(handler);
         if (why !== "") problems.push(`the handler of '${name}' is ${why}; it must be a plain synchronous function`);
       }
@@ -605,7 +629,10 @@
         return [name, spec];
       });
       return stringify({
-        tables: tables.map(({ name, fields, indexes }) => [name, { fields, indexes }]),
+        tables: tables.map(({ name, ...table }) => [name, table]),
+        actions: actions(namespace).map(([name, { spec, retries }]) => [name, spec, retries]),
+        variables: variables.map(({ name, spec }) => [name, spec]),
+        migrations: migrations.map(({ name, table }) => ({ name, table })),
         derived: values.map(({ name, spec }) => [name, spec]),
         functions: found,
         jobs: jobs.map(({ name, spec, payload }) => [name, spec, payload]),
@@ -620,14 +647,14 @@
       const derived = declared.values.map(({ name, handler }) => [name, String(handler)]);
       const handlers = exported.map(([name, { handler }]) => [name, String(handler)]);
       for (const { name, handler } of timers(sdk)) handlers.push([name, String(handler)]);
-      const shown = new Set(exported.map(([, made]) => made));
+      const shown = new Set([...exported, ...actions(namespace)].map(([, made]) => made));
       const hidden = declared.functions.filter((made) => !shown.has(made));
       const texts = hidden.map((made) => [made[KIND], String(made.handler)]);
       return stringify({ derived, handlers, hidden: texts });
     },
-    // Keeps the handlers and builds the database for these tables (names to index names) and
+    // Keeps the handlers and builds the database for these tables (names to indexes, each true if it is a text index) and
     // derived values (names to the name of their index, or an empty text).
-    load(namespace, sdk, tablesText, derivedText) {
+    load(namespace, sdk, tablesText, derivedText, searches) {
       makeFault = sdk.fault;
       for (const value of sdk.declared().values) values.set(value.name, value);
       for (const [name, { handler, allow }] of functions(namespace)) {
@@ -636,7 +663,12 @@
       for (const { name, handler } of timers(sdk)) handlers[`__${name}`] = handler;
       const tables = parse(tablesText);
       const derived = parse(derivedText);
-      Object.assign(handlers, builtins(keysOf(tables), makeFault));
+      Object.assign(handlers, builtins(keysOf(tables), makeFault, sdk.declared().migrations));
+      searchMethod = searches?.({ host, fromText, encode, checkPageOptions, cursorText, wholeNumber });
+      if (stamp.actions.load) {
+        for (const [name, made] of [...functions(namespace), ...actions(namespace)]) names.set(made, name);
+        stamp.actions.load({ declared: new Map(actions(namespace)), nameOf, encode, thrown, deepFreeze, fault: makeFault });
+      }
       databases = {
         query: database(tables, derived, "query"),
         mutation: database(tables, derived, "mutation"),
@@ -644,6 +676,8 @@
       };
       freeze(globalThis);
     },
+    deliver: (event) => stamp.actions.deliver(event),
+    effects: () => stamp.actions.effects(),
     // Makes a page of a build; answers as a call.
     build() {
       writable = true;

@@ -196,7 +196,7 @@ impl Command {
                 manifest: Some(manifest),
                 ..
             }) => manifest.feature_level(),
-            Self::Stage(..) => FeatureLevel::APPLICATIONS,
+            Self::Stage(_, manifest) => manifest.feature_level().max(FeatureLevel::APPLICATIONS),
             Self::Partitions(command) => command.feature_level(),
             _ => FeatureLevel::BASE,
         }

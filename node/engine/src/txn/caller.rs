@@ -16,7 +16,7 @@ impl Transaction {
             return Err(DbError::Wrong(why.into()));
         }
         match &self.caller {
-            Caller::Service | Caller::Admin => Ok("service".into()),
+            Caller::Service | Caller::Admin | Caller::Action => Ok("service".into()),
             Caller::Anonymous => Ok("anonymous".into()),
             Caller::User(claims) => Ok(claims.to_string()),
             Caller::AnyUser => Err(stop(Problem::new(

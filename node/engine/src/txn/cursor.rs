@@ -208,6 +208,7 @@ impl Transaction {
         let index = table
             .indexes
             .get(wanted.index)
+            .filter(|index| index.search.is_none())
             .ok_or_else(|| fail("the index does not exist".into()))?;
         let physical = deployment.stored_index(wanted.table, wanted.index);
         let prefix = record::index_prefix(wanted.table, physical);

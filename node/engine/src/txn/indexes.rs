@@ -43,7 +43,9 @@ impl IndexChange<'_> {
         let Self { old, new, .. } = self;
         let changed =
             |key: &&Vec<u8>| old.summed != new.summed || old.keys.binary_search(key).is_err();
-        only_in(old, new).chain(new.keys.iter().filter(changed))
+        let all = only_in(old, new).chain(new.keys.iter().filter(changed));
+        // Derived values cannot search.
+        all.take_while(|_| self.index.declared.search.is_none())
     }
 }
 

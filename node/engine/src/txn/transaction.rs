@@ -36,6 +36,8 @@ pub(crate) enum DbError {
     Wrong(String),
     /// A write violates a unique index. The handler may catch this.
     Duplicate(String),
+    /// A row with `onDelete: "restrict"` prevents a deletion. The handler may catch this.
+    Referenced(String),
     /// The client's paging cursor is invalid for this range.
     BadCursor,
 }
@@ -241,11 +243,12 @@ impl Transaction {
         ))
     }
 
-    fn row(&mut self, table: &str, id: &str) -> Result<Option<Row>> {
+    pub(super) fn row(&mut self, table: &str, id: &str) -> Result<Option<Row>> {
         let Some(body) = self.row_body(NOW, table, id)? else {
             return Ok(None);
         };
-        let row = plain::object(&body).map_err(|_| damaged(table, id))?;
+        let mut row = plain::object(&body).map_err(|_| damaged(table, id))?;
+        record::rename(&declared(&self.deployment, table)?.renamed, &mut row);
         Ok(Some(row))
     }
 
@@ -294,14 +297,16 @@ impl Transaction {
         self.write(&deployment, table, id, Some(old), Some(new))
     }
 
-    /// Deletes a row and returns whether it existed.
+    /// Deletes a row, applies the `onDelete` rules that refer to it, and returns whether it existed.
     pub fn delete(&mut self, table: &str, id: &str) -> Result<bool> {
         let deployment = self.writable(table)?;
         declared(&deployment, table)?;
         let Some(old) = self.row(table, id)? else {
             return Ok(false);
         };
+        let dependents = self.dependents(&deployment, table, id)?;
         self.write(&deployment, table, id, Some(old), None)?;
+        self.update_dependents(&deployment, dependents)?;
         Ok(true)
     }
 
@@ -338,7 +343,7 @@ impl Transaction {
         }
     }
 
-    fn write(
+    pub(super) fn write(
         &mut self,
         deployment: &Deployment,
         table: &str,

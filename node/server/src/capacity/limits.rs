@@ -188,7 +188,9 @@ impl Monitor {
         drop(resizing);
         let mut used = 0;
         for _ in 0..10 {
-            used = self.meter.unreclaimable_bytes(limit).unwrap_or(0);
+            used = self.meter.unreclaimable_bytes(limit).ok_or_else(|| {
+                refusal("the node cannot measure its memory; restart it with the new limit".into())
+            })?;
             if used <= pressure::threshold(&plan) {
                 self.evict_file_cache(limit).await;
                 return Ok(());

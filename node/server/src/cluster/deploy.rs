@@ -171,6 +171,9 @@ impl Deployer {
             .load(deadline, inspect)
             .await?
             .map_err(|why| Box::new(bad_bundle(&why.problems.join("; "))))?;
+        if !stored {
+            self.group.variables(&manifest)?;
+        }
         Ok(Arc::new(manifest))
     }
 

@@ -201,6 +201,17 @@ impl Registrar<'_> {
             .group
             .stored(partition::shared_bundles(&*view, &config))?;
         drop(view);
+        // An older release would accept the bundle, and then fail to run it.
+        for bundle in &bundles {
+            if self
+                .group
+                .stored(flower_engine::deploy::feature_level(bundle))?
+                >= flower_api::features::FeatureLevel::TENANTS
+            {
+                let enable = Command::EnableTenantOperations;
+                self.cluster.run_in(group, enable, deadline).await?;
+            }
+        }
         self.cluster
             .run_in(group, Command::Configure(config, bundles), deadline)
             .await

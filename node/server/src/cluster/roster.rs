@@ -1,9 +1,17 @@
-//! The quotas and job counts of the partitions that this group serves, for the metrics. A scrape
-//! reads only the partitions that have changed since the previous one.
+//! The quotas and job counts of the partitions that this group serves, for the metrics and for
+//! workers. Each use reads only the partitions that have changed since the previous one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
-use flower_api::{jobs::Summary, partitions::Quota};
+use flower_api::{
+    GroupId,
+    jobs::Summary,
+    partitions::Quota,
+    wire::{Problem, code},
+};
 use flower_engine::{
     View, ViewError,
     jobs::{self, Declarations},
@@ -14,14 +22,21 @@ use flower_engine::{
     },
 };
 
-use super::{Coordinator, Result};
+use futures::future::join_all;
+
+use super::{Coordinator, Result, rpc::Request};
 use crate::{
+    env::Mono,
     metrics::{TOP_TENANTS, TenantSample, Tenants},
     partition::read::query::index,
 };
 
 /// Partitions that a scrape reads before it yields.
 const PAGE: usize = 64;
+/// Partitions with due messages that one group lists.
+const MAX_DUE: usize = 1_000;
+/// How long a silent group may delay that list.
+const DUE_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Roster {
@@ -171,6 +186,77 @@ impl Coordinator {
         }
         roster.complete = true;
         Ok(())
+    }
+
+    /// This group's partitions in which a queue has a due message, with its due time.
+    pub(super) async fn own_due(&self, queue: &str) -> Result<Option<Vec<(u64, String)>>> {
+        let group = &self.group;
+        let mut roster = self.roster.lock().await;
+        group.stored(self.update(&mut roster).await)?;
+        let mut declared = roster.declarations.iter().any(|one| one.name == queue);
+        let mut due = Vec::new();
+        for (partition, all) in &roster.jobs {
+            let jobs = all
+                .iter()
+                .find(|jobs| roster.declarations[jobs.declaration].name == queue);
+            due.extend(jobs.and_then(|jobs| Some((jobs.next_due_at?, partition))));
+        }
+        let root = Partition::ROOT;
+        if self.serves(&root)? {
+            let all = crate::group::jobs::summaries(group, &*group.consensus.view())?;
+            let summary = all.iter().find(|summary| summary.name == queue);
+            declared |= summary.is_some();
+            due.extend(summary.and_then(|summary| Some((summary.next_due_at?, &root))));
+        }
+        let now_ms = group.agreed_time.clock.wall_ms();
+        due.retain(|(at, _)| *at <= now_ms);
+        due.sort();
+        let named = due
+            .iter()
+            .map(|(at, partition)| (*at, partition.to_string()));
+        Ok(declared.then(|| named.take(MAX_DUE).collect()))
+    }
+
+    /// The partitions in which a queue has a due message, the longest overdue first, and the groups
+    /// that did not respond.
+    pub(crate) async fn due(
+        &self,
+        queue: &str,
+        deadline: Mono,
+    ) -> Result<(Vec<String>, Vec<GroupId>)> {
+        let (request, deadline) = (
+            &Request::Due(queue.to_owned()),
+            deadline.min(self.group.now() + DUE_WAIT),
+        );
+        let ask = |group| async move {
+            self.ask::<Option<Vec<(u64, String)>>>(group, request, deadline)
+                .await
+                .map_err(|_| group)
+        };
+        let (mut due, mut silent, mut declared) = (Vec::new(), Vec::new(), false);
+        for response in join_all(self.all_groups()?.into_iter().map(ask).collect::<Vec<_>>()).await
+        {
+            match response {
+                Ok(found) => {
+                    declared |= found.is_some();
+                    due.extend(found.into_iter().flatten());
+                }
+                Err(group) => silent.push(group),
+            }
+        }
+        if !declared && silent.is_empty() {
+            let detail = format!(
+                "the application declares no queue '{queue:.64}'; export the queue under the name that it is declared with"
+            );
+            return Err(Box::new(Problem::new(
+                404,
+                code::UNKNOWN_FUNCTION,
+                "Unknown queue",
+                detail,
+            )));
+        }
+        due.sort();
+        Ok((due.into_iter().map(|(_, name)| name).collect(), silent))
     }
 
     /// This node's figures for the partitions that can appear in the metrics. Also adds the jobs of

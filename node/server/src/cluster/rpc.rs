@@ -74,6 +74,8 @@ pub(super) enum Request {
     Canary(Partition),
     /// Its calls and errors on the receiving node.
     OwnOutcomes(Partition),
+    /// The partitions in which this queue has a due message.
+    Due(String),
 }
 
 impl Request {
@@ -90,7 +92,8 @@ impl Request {
             | Self::OwnLoads
             | Self::Restore(..)
             | Self::Canary(_)
-            | Self::OwnOutcomes(_) => false,
+            | Self::OwnOutcomes(_)
+            | Self::Due(_) => false,
             Self::Run(command) => matches!(
                 **command,
                 Command::Change(
@@ -298,6 +301,7 @@ impl Coordinator {
             }
             Request::Validate(call) => json!(self.validator.validate(call, origin.deadline).await?),
             Request::GroupLoads => json!(self.group_loads(origin).await),
+            Request::Due(queue) => json!(self.own_due(queue).await?),
             Request::OwnLoads => json!(self.own_loads()),
             Request::Ties => json!(self.group.stored(Ties::read(&*fresh().await?))?),
             Request::Canary(partition) => json!(self.canary(partition, origin).await?),

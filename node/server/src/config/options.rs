@@ -1,8 +1,85 @@
 //! Settings that [`super::Config`] lacks. That type is public, so it cannot gain fields.
 
-use flower_api::capacity::StorageFormat;
+use std::path::PathBuf;
+
+use flower_api::{
+    capacity::StorageFormat,
+    egress,
+    limits::{KIB, MIB},
+};
+use reqwest::Url;
 
 use super::{Given, value::Reader};
+
+/// The options of a node.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Options {
+    /// Those of the write path.
+    pub write: WriteOptions,
+    /// Those of actions and traces.
+    pub app: AppOptions,
+}
+
+impl Options {
+    /// The values in settings that [`super::Config::from_given`] has accepted.
+    pub fn of(given: &Given) -> Self {
+        Self {
+            write: WriteOptions::of(given),
+            app: AppOptions::read(&mut Reader::new(given)),
+        }
+    }
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self::of(&Given::default())
+    }
+}
+
+/// The options of actions and traces.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AppOptions {
+    /// For tests of an application: the server that receives every `fetch` in place of its target.
+    pub fetch_mock: Option<Url>,
+    pub(crate) variables: Option<PathBuf>,
+    pub(crate) egress: egress::Policy,
+    pub(crate) actions: usize,
+    pub(crate) body_bytes: usize,
+    pub(crate) otlp: Option<Url>,
+    pub(crate) trace_percent: u64,
+}
+
+impl AppOptions {
+    pub(super) fn read(read: &mut Reader<'_>) -> Self {
+        let egress = read.text("egress-allow").unwrap_or_default().parse();
+        let egress = egress.map_err(|why| read.wrong(format!("FLOWER_EGRESS_ALLOW: {why}")));
+        let otlp = read.text("otlp-endpoint").and_then(|text| {
+            let url = Url::parse(&format!(
+                "{}/v1/traces",
+                text.trim_end_matches("/v1/traces").trim_end_matches('/')
+            ));
+            let url = url
+                .ok()
+                .filter(|url| matches!(url.scheme(), "http" | "https"));
+            if url.is_none() {
+                read.wrong(
+                    "FLOWER_OTLP_ENDPOINT is not a URL such as http://collector:4318".into(),
+                );
+            }
+            url
+        });
+        Self {
+            fetch_mock: None,
+            variables: read.text("app-env").map(PathBuf::from),
+            egress: egress.unwrap_or_default(),
+            actions: read.number("limit-actions", 2..=100_000) as usize,
+            body_bytes: read.bytes("limit-action-body", KIB..=32 * MIB) as usize,
+            otlp,
+            trace_percent: read.number("trace-percent", 0..=100),
+        }
+    }
+}
 
 /// The options of a group's write path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -550,4 +550,43 @@ pub const SETTINGS: &[Setting] = &[
         "Maximum watches opened per second; further ones get status 429 with Retry-After. If \
          unset, it rises to a tenth of the automatic watch limit",
     ),
+    setting(
+        "limit-actions",
+        "NUMBER",
+        "1024",
+        "Maximum actions and endpoints running at once; further calls get status 429. Scheduled \
+         actions, and each named partition, can use half",
+    ),
+    setting(
+        "limit-action-body",
+        "BYTES",
+        "2Mi",
+        "Maximum size of a request or response body, in an endpoint or a fetch",
+    ),
+    setting(
+        "app-env",
+        "PATH",
+        "",
+        "The application's variables and secrets: a directory with a file for each, or a .env \
+         file. Each action reads the current values",
+    ),
+    setting(
+        "egress-allow",
+        "LIST",
+        "",
+        "Private, loopback and link-local destinations that actions may fetch: addresses, \
+         networks, host names and patterns such as *.svc.cluster.local, separated by commas",
+    ),
+    setting(
+        "otlp-endpoint",
+        "URL",
+        "",
+        "OTLP/HTTP receiver for traces, such as http://collector:4318; without it, nothing is traced",
+    ),
+    setting(
+        "trace-percent",
+        "NUMBER",
+        "1",
+        "Percentage of calls without a traceparent header that are traced",
+    ),
 ];

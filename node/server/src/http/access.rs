@@ -39,9 +39,21 @@ pub(super) enum Wanted<'a> {
 
 impl Rules {
     fn of(deployment: &Deployment) -> Self {
-        let functions = deployment.manifest.functions.iter();
-        let open = functions.filter(|(_, function)| function.allow.is_some());
-        Self(open.map(|(name, f)| (name.clone(), f.clone())).collect())
+        let manifest = &deployment.manifest;
+        let functions = manifest
+            .functions
+            .iter()
+            .map(|(name, f)| (name.clone(), f.clone()));
+        let actions = manifest
+            .actions
+            .iter()
+            .map(|(name, a)| (name.clone(), a.signature()));
+        Self(
+            functions
+                .chain(actions)
+                .filter(|(_, f)| f.allow.is_some())
+                .collect(),
+        )
     }
 
     fn denial(&self, caller: &Caller, wanted: &Wanted<'_>) -> Option<Problem> {
@@ -111,7 +123,7 @@ impl Call {
     /// Why the declarations deny this to an end user. Other callers are never denied here.
     pub(super) fn denial(&self, wanted: &Wanted<'_>) -> Result<Option<Box<Problem>>> {
         let caller = self.identity.caller();
-        if matches!(caller, Caller::Service | Caller::Admin) {
+        if matches!(caller, Caller::Service | Caller::Admin | Caller::Action) {
             return Ok(None);
         }
         let node = self.node()?;

@@ -20,6 +20,7 @@ use axum::{
 use flower_api::{
     admin::{Deploy, Done, path},
     backup,
+    migrations::{DRY_RUN_PATH, STATUS_PATH},
     partitions::path::{GROUPS, SHRINK, START_CANARIES, scoped},
     report::Report,
     wire::{Problem, code, header},
@@ -30,7 +31,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use super::{
     Front, Stage,
     body::{self, Bound},
-    capacity, explain, exports, fork, jobs, partitions,
+    capacity, explain, exports, fork, jobs, logs, migrations, partitions,
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{
@@ -61,6 +62,7 @@ pub(super) fn router(front: Front) -> Router {
         .route("/metrics", get(metrics))
         .route(path::IDENTITY, get(identity))
         .route(path::REPORT, get(report))
+        .route(flower_api::logs::PATH, get(logs::calls))
         .route(path::BOOTSTRAP, post(bootstrap))
         .route(path::ADD_LEARNER, post(add_learner))
         .route(path::PROMOTE, post(promote))
@@ -102,6 +104,8 @@ fn routed(front: &Front) -> Router<Front> {
         (path::EXPLAIN_QUERY, post(explain::query)),
         (path::EXPORT, get(exports::export)),
         (path::IMPORT, post(exports::import)),
+        (STATUS_PATH, get(migrations::status)),
+        (DRY_RUN_PATH, post(migrations::dry_run)),
         (path::JOBS, get(jobs::summaries)),
         (path::JOBS_LIST, post(jobs::list)),
         (path::JOBS_CANCEL, post(jobs::cancel)),

@@ -15,7 +15,7 @@ use flower_api::{
 };
 use flower_engine::partition::Partition;
 use flower_store::sabotage::{FeatureBug, is_injected};
-use http::{HeaderValue, header::AUTHORIZATION, request::Parts};
+use http::{HeaderMap, HeaderName, HeaderValue, header::AUTHORIZATION, request::Parts};
 
 use super::{
     Front,
@@ -39,6 +39,12 @@ use crate::{
 const ADMIN_PREFIX: &str = "/v1/admin/call";
 /// An `Authorization` value that is anonymous even on a node without authentication.
 const ANONYMOUS: &str = "Anonymous";
+/// The credentials of an action. They count only if a node has wrapped them.
+const ACTION: &str = "Action";
+/// With the admin token, the percent-encoded JSON claims of the user to act as.
+const AS_USER: HeaderName = HeaderName::from_static("flower-as-user");
+/// Marks those claims where wrapped credentials otherwise have the client's address.
+const CLAIMS: &str = "claims:";
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
@@ -69,6 +75,9 @@ impl Callers {
 enum Role {
     Admin,
     Anonymous,
+    Action,
+    /// An administrator who acts as the user with these claims.
+    AsUser(Arc<str>),
     User(Arc<Issuer>, Arc<User>),
 }
 
@@ -81,16 +90,23 @@ impl Identity {
         match self.0.as_deref() {
             None => Caller::Service,
             Some((Role::Admin, _)) => Caller::Admin,
+            Some((Role::Action, _)) => Caller::Action,
+            Some((Role::AsUser(claims), _)) => Caller::User(claims.clone()),
             Some((Role::Anonymous, _)) => Caller::Anonymous,
             Some((Role::User(_, user), _)) => Caller::User(user.claims.clone()),
         }
+    }
+
+    pub fn is_action(&self) -> bool {
+        matches!(self.0.as_deref(), Some((Role::Action, _)))
     }
 
     /// The scope of its receipts.
     pub fn subject(&self) -> &str {
         match self.0.as_deref() {
             None => "client",
-            Some((Role::Admin, _)) => "admin",
+            Some((Role::Admin | Role::AsUser(_), _)) => "admin",
+            Some((Role::Action, _)) => "action",
             Some((Role::Anonymous, _)) => "anonymous",
             Some(_) if is_injected(FeatureBug::ReceiptsShared) => "user",
             Some((Role::User(_, user), _)) => &user.subject,
@@ -99,7 +115,7 @@ impl Identity {
 
     fn quota(&self) -> Option<&str> {
         match self.0.as_deref()? {
-            (Role::Admin, _) => None,
+            (Role::Admin | Role::AsUser(_) | Role::Action, _) => None,
             (Role::Anonymous, credentials) => Some(&credentials.source),
             (Role::User(_, user), _) => Some(&user.subject),
         }
@@ -151,10 +167,10 @@ impl Identity {
             let _held = &permit;
             match identity.0.as_deref() {
                 None => front.check_token(Api::Client, header.as_ref().map(HeaderValue::as_bytes)),
-                Some((Role::Admin, given)) => {
+                Some((Role::Admin | Role::AsUser(_), given)) => {
                     front.check_token(Api::Admin, Some(given.header.as_bytes()))
                 }
-                Some((Role::Anonymous, _)) => Ok(()),
+                Some((Role::Anonymous | Role::Action, _)) => Ok(()),
                 Some((Role::User(issuer, user), _)) => issuer.check_current(&front.0.env, user),
             }
         }))
@@ -212,13 +228,17 @@ impl Front {
         let counted = unwrapped.is_some();
         let credentials = unwrapped.unwrap_or_else(|| Credentials {
             api,
-            source: self.source(parts),
+            source: match parts.headers.get(AS_USER).filter(|_| api == Api::Admin) {
+                Some(claims) => format!("{CLAIMS}{}", hex::encode(claims)),
+                None => self.source(parts),
+            },
             header,
         });
-        let identity = Identity(Some(Box::new((
-            self.role(&credentials).await?,
-            credentials,
-        ))));
+        let role = match counted && credentials.header == ACTION && credentials.source == ACTION {
+            true => Role::Action,
+            false => self.role(&credentials).await?,
+        };
+        let identity = Identity(Some(Box::new((role, credentials))));
         if let Some(caller) = identity.quota().filter(|_| !counted) {
             self.quotas()
                 .request(caller, self.0.env.clock.mono().ms())?;
@@ -226,12 +246,18 @@ impl Front {
         Ok(identity)
     }
 
-    async fn role(&self, Credentials { api, header, .. }: &Credentials) -> Result<Role> {
+    async fn role(
+        &self,
+        Credentials {
+            api,
+            header,
+            source,
+        }: &Credentials,
+    ) -> Result<Role> {
         let header = header.as_bytes();
         if *api == Api::Admin {
-            return self
-                .check_token(Api::Admin, Some(header))
-                .map(|()| Role::Admin);
+            self.check_token(Api::Admin, Some(header))?;
+            return source.strip_prefix(CLAIMS).map_or(Ok(Role::Admin), as_user);
         }
         if self.is_anonymous(header) {
             return Ok(Role::Anonymous);
@@ -259,6 +285,44 @@ impl Front {
         }
         self.check_token(Api::Client, Some(header))?;
         Err(Box::new(unauthenticated("unrecognized credentials")))
+    }
+
+    /// Makes a request one of the application's own.
+    pub(super) fn sign_as_action(&self, headers: &mut HeaderMap) {
+        let credentials = Credentials {
+            api: Api::Client,
+            source: ACTION.into(),
+            header: ACTION.into(),
+        };
+        headers.extend(
+            credentials
+                .wrap(&self.0.tokens)
+                .map(|value| (AUTHORIZATION, value)),
+        );
+    }
+
+    /// Counts a request against the rate limit of its address.
+    pub(super) fn admit_anonymous(&self, parts: &Parts) -> Result<()> {
+        self.quotas()
+            .request(&self.source(parts), self.0.env.clock.mono().ms())
+    }
+
+    /// The claims of the user whose token is in a header, if it is valid and grants `partition`.
+    pub(super) async fn claims(
+        &self,
+        header: &[u8],
+        partition: Option<&Partition>,
+    ) -> Result<Option<Arc<str>>> {
+        let Some((issuer, token)) = self.issuer_of(header) else {
+            return Ok(None);
+        };
+        let user = match issuer.authenticate(&self.0.env, token).await {
+            Err(problem) if problem.status < 500 => return Ok(None),
+            user => user?,
+        };
+        let grants =
+            |partition: &Partition| user.partitions.iter().any(|name| name == partition.name());
+        Ok(partition.is_none_or(grants).then(|| user.claims.clone()))
     }
 
     fn is_anonymous(&self, header: &[u8]) -> bool {
@@ -336,6 +400,20 @@ impl Front {
             None => String::new(),
         }
     }
+}
+
+fn as_user(encoded: &str) -> Result<Role> {
+    let parse = || {
+        let text = super::calls::decode(&String::from_utf8(hex::decode(encoded).ok()?).ok()?)?;
+        let claims = flower_api::plain::value(&text)
+            .ok()
+            .filter(|_| encoded.len() <= 8 << 10)?;
+        claims["sub"]
+            .is_string()
+            .then(|| Role::AsUser(claims.to_string().into()))
+    };
+    let why = "Flower-As-User must be a percent-encoded JSON object with a string 'sub', of at most 4 KiB";
+    parse().ok_or_else(|| malformed(why))
 }
 
 fn is_jwt(token: &[u8]) -> bool {

@@ -19,7 +19,7 @@ use flower_api::{
     access::Caller,
     wire::{Outcome, Problem, code, header},
 };
-use flower_engine::{LogScope, partition::Partition};
+use flower_engine::{LogScope, TraceContext, partition::Partition};
 use futures::{FutureExt, StreamExt};
 use http::{
     HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Version,
@@ -30,10 +30,10 @@ use tower::ServiceExt;
 use tracing::Span;
 
 use super::{
-    Front, Stage, Verdict, batch,
+    Front, Stage, Verdict, actions, batch,
     body::{self, Bound},
     callers::{self, Identity},
-    cors, mutation, names,
+    cors, jobs, mutation, names,
     problem::{malformed, method_not_allowed, not_found, only, respond},
     proxy::{Proxy, is_local},
     query, watch,
@@ -41,7 +41,7 @@ use super::{
 use crate::{
     env::{Fut, Mono},
     metrics::{CallKind, CallOutcome},
-    net::{dial, permit::MemoryPermit},
+    net::{dial, otlp, permit::MemoryPermit},
     partition::write::route::Origin,
     service::Components,
     users::tokens::Api,
@@ -73,7 +73,7 @@ async fn last_answer(State(front): State<Front>, request: Request, next: Next) -
     close_if_last(&front, request.version(), next.run(request).await)
 }
 
-fn close_if_last(front: &Front, version: Version, mut response: Response) -> Response {
+pub(super) fn close_if_last(front: &Front, version: Version, mut response: Response) -> Response {
     let old = version < Version::HTTP_2;
     let unread = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
     if old && (unread || front.0.leaving.load(Ordering::Relaxed)) {
@@ -106,7 +106,7 @@ pub(super) fn dispatch(
 }
 
 /// The `kind` in `/v1/p/{partition}/{kind}/{name}`. The handlers check the other two.
-fn kind_of_call(path: &str) -> Option<&str> {
+pub(super) fn kind_of_call(path: &str) -> Option<&str> {
     let (partition, rest) = first_segment(path.strip_prefix("/v1/p/")?)?;
     let (kind, name) = first_segment(rest)?;
     (!partition.is_empty() && !name.is_empty() && first_segment(name).is_none()).then_some(kind)
@@ -131,6 +131,8 @@ pub(super) fn routes(front: Front) -> Router {
             get(query::query).post(query::query),
         )
         .route("/v1/p/{partition}/m/{name}", post(mutation::mutation))
+        .route("/v1/p/{partition}/a/{name}", post(actions::action))
+        .route("/v1/queues/{name}/due", get(jobs::due))
         .route("/v1/p/{partition}/mutations", post(batch::mutations))
         .route("/v1/p/{partition}/receipts/{key}", get(mutation::receipt))
         .route("/v1/p/{partition}/watch", post(watch::open))
@@ -170,6 +172,7 @@ pub(super) struct Call {
     pub(super) id: Arc<str>,
     pub(super) identity: Identity,
     pub(super) deadline: Mono,
+    pub(super) trace: Option<TraceContext>,
 }
 
 impl Call {
@@ -191,6 +194,10 @@ impl Call {
             Arc::make_mut(&mut self.parts)
                 .headers
                 .insert(standard::AUTHORIZATION, credentials);
+        }
+        if let Some(trace) = self.trace {
+            let headers = &mut Arc::make_mut(&mut self.parts).headers;
+            headers.insert(otlp::TRACEPARENT, otlp::traceparent(trace));
         }
         let node = self.node()?;
         let (bytes, _permit) = self.body(std::mem::take(body)).await?;
@@ -285,7 +292,7 @@ impl Call {
     /// Gives the application's log lines this request's id and path.
     pub(super) fn log_scope(&self) -> LogScope {
         let (id, parts) = (self.id.clone(), self.parts.clone());
-        LogScope::new(move || span(&id, &parts.uri))
+        LogScope::of_request(id.clone(), self.trace, move || span(&id, &parts.uri))
     }
 
     pub(super) fn origin(&self) -> Origin {
@@ -302,7 +309,7 @@ impl Call {
         body: Body,
     ) -> Result<(bytes::Bytes, MemoryPermit), Box<Problem>> {
         let inner = &self.front.0;
-        let bound = self.args_bound();
+        let bound = self.envelope_bound().unwrap_or_else(|| self.args_bound());
         // A batch has reserved the memory for its calls. Waiting for more could deadlock.
         if let Some(permit) = self.parts.extensions.get::<MemoryPermit>() {
             let bytes = body::read(&inner.env, body, bound, self.deadline).await?;
@@ -360,9 +367,11 @@ async fn serve_parts(
 ) -> Response {
     let id = front.request_id(&parts);
     let begun = front.0.env.clock.mono();
+    let mut traced = None;
     let answer = async {
         let identity = front.identify(&parts).await?;
         let mut call = prepare(&front, identity, parts.clone(), &id)?;
+        traced = call.start_span();
         let anonymous = !call.partition.is_root() && call.identity.caller() == Caller::Anonymous;
         let proxied = match anonymous {
             true => Box::pin(call.route_anonymous(&mut body)).await?,
@@ -386,6 +395,9 @@ async fn serve_parts(
             status = problem.status,
             detail = problem.detail
         );
+    }
+    if let Some(span) = traced {
+        front.finish_span(*span, &answer);
     }
     let took = (front.0.env.clock.mono() - begun).as_secs_f64();
     if let Some(kind) = kind {
@@ -442,6 +454,7 @@ fn prepare(
         id: id.clone(),
         identity,
         deadline,
+        trace: None,
     })
 }
 

@@ -10,14 +10,9 @@ use axum::{
     routing::{get, post},
 };
 use bytes::Bytes;
-use flower_api::{
-    GroupId, MemberId, admin, backup,
-    report::Report,
-    wire::{Problem, code},
-};
+use flower_api::{GroupId, MemberId, admin, backup, report::Report};
 use futures::future::join_all;
-use http::{HeaderName, HeaderValue, Method, header};
-use http_body_util::Full;
+use http::{HeaderName, Method, header};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -25,11 +20,9 @@ use super::{
     Front,
     admin::{BODY, answer, internal},
     problem::malformed,
+    relay::Relay,
 };
-use crate::{
-    cluster::groups::unavailable, env::Mono, partition::write::route::admin_address,
-    service::Components,
-};
+use crate::{cluster::groups::unavailable, partition::write::route::admin_address};
 
 macro_rules! embed {
     ($($name:literal),* $(,)?) => {
@@ -40,9 +33,11 @@ macro_rules! embed {
 /// The served files of `node/console`. A browser test checks that none is missing.
 const FILES: &[(&str, &str)] = embed![
     "api.js",
+    "caller.js",
     "chart.js",
     "cluster.js",
     "dom.js",
+    "filters.js",
     "form.js",
     "format.js",
     "icon.svg",
@@ -56,6 +51,7 @@ const FILES: &[(&str, &str)] = embed![
     "views/derived.js",
     "views/functions.js",
     "views/jobs.js",
+    "views/logs.js",
     "views/overview.js",
     "views/partitions.js",
     "views/tables.js",
@@ -205,44 +201,4 @@ async fn group_backup(State(front): State<Front>, request: Request) -> Response 
         result
     })
     .await
-}
-
-/// Calls other nodes with the caller's own credentials.
-struct Relay<'a> {
-    node: &'a Components,
-    authorization: Option<HeaderValue>,
-    deadline: Mono,
-}
-
-impl Relay<'_> {
-    async fn send(
-        &self,
-        method: Method,
-        address: &str,
-        path: &str,
-        body: Bytes,
-    ) -> Result<Value, Box<Problem>> {
-        let silent = || {
-            let detail = format!("{address} does not respond; check that the node is running");
-            Box::new(Problem::new(504, code::TIMEOUT, "Timeout", detail).retryable())
-        };
-        let mut request = http::Request::builder()
-            .method(method)
-            .uri(format!("http://{address}{path}"));
-        if let Some(authorization) = &self.authorization {
-            request = request.header(header::AUTHORIZATION, authorization);
-        }
-        let request = request.body(Full::new(body)).map_err(|_| silent())?;
-        let response = self
-            .node
-            .cluster
-            .groups
-            .forwarder
-            .send(request, self.deadline);
-        let response = response.await.map_err(|_| silent())?;
-        match response.status.is_success() {
-            true => serde_json::from_slice(&response.body).map_err(|_| silent()),
-            false => Err(serde_json::from_slice(&response.body).unwrap_or_else(|_| silent())),
-        }
-    }
 }

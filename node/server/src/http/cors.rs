@@ -8,7 +8,7 @@ use crate::config::CorsOrigins;
 
 const METHODS: &str = "GET, POST, PATCH";
 const HEADERS: &str = "authorization, content-type, idempotency-key, if-none-match, \
-                       last-event-id, flower-read, flower-request-id";
+                       last-event-id, flower-read, flower-request-id, traceparent, tracestate";
 const EXPOSED: &str = "etag, retry-after, idempotency-key, flower-revision, flower-group, flower-deployment, \
                        flower-read-served, flower-request-id, flower-replayed, flower-result, \
                        flower-receipt-expires";

@@ -1,17 +1,23 @@
-//! Admin routes for timers and queues.
+//! Admin routes for timers and queues, and the route that workers of all partitions poll.
 
 use axum::{
     extract::{Request, State},
     response::Response,
 };
-use flower_api::jobs::Selection;
+use flower_api::{
+    access::{Caller, forbidden},
+    jobs::Selection,
+    wire::Problem,
+};
 use flower_engine::jobs::Command;
 
 use super::{
     Front,
     admin::{BODY, answer, led},
     body,
+    calls::{function_name, json},
     partitions::tenant,
+    problem::respond,
 };
 
 pub(super) async fn summaries(State(front): State<Front>, request: Request) -> Response {
@@ -48,4 +54,25 @@ async fn change(front: Front, request: Request, command: fn(Selection) -> Comman
             .await
     })
     .await
+}
+
+/// `GET /v1/queues/{name}/due` on the client port.
+pub(super) async fn due(State(front): State<Front>, request: Request) -> Response {
+    let (parts, _) = request.into_parts();
+    let listed = async {
+        if front.identify(&parts).await?.caller() != Caller::Service {
+            return Err(Box::new(forbidden(
+                "listing partitions needs the client token",
+            )));
+        }
+        let name = function_name(parts.uri.path().split('/').nth(3).unwrap_or_default())?;
+        let (partitions, silent) = front.node()?.cluster.due(name, front.deadline()).await?;
+        Ok::<_, Box<Problem>>(
+            serde_json::json!({ "partitions": partitions, "unavailableGroups": silent }),
+        )
+    };
+    match listed.await {
+        Ok(list) => json(http::StatusCode::OK, list.to_string()),
+        Err(problem) => respond(*problem, &front.request_id(&parts)),
+    }
 }

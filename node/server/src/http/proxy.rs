@@ -6,6 +6,7 @@ use axum::{body::Body, response::Response};
 use bytes::Bytes;
 use flower_api::{
     GroupId,
+    actions::MAX_TIMEOUT_MS,
     partitions::{GROUP_HEADER, code},
     wire::{self, Problem, header},
 };
@@ -15,26 +16,28 @@ use http::{HeaderMap, HeaderName, Request, StatusCode, header as standard, reque
 use http_body_util::{BodyExt, Full, Limited};
 
 use super::{
-    Front, Verdict, names,
+    Front, Verdict,
+    calls::kind_of_call,
+    names,
     problem::{not_ready, set},
 };
 use crate::{
     cluster::groups::{Contact, unavailable},
     env::Mono,
-    net::{dial::BufferedResponse, forward::NoAnswer},
+    net::{dial::BufferedResponse, forward::NoAnswer, otlp},
     partition::write::route::{mark_response_uncertain, mark_uncertain},
     service::Components,
     users::tokens::Api,
 };
 
 /// Marks a proxied request. Its value is the cluster id.
-const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxied-by");
+pub(super) const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxied-by");
 
 /// Marks the response to a proxied mutation that a follower has passed on to its leader.
 const VIA_FOLLOWER: HeaderName = HeaderName::from_static("flower-via-follower");
 
 /// The request headers that are passed on.
-const REQUEST_HEADERS: [HeaderName; 7] = [
+const REQUEST_HEADERS: [HeaderName; 8] = [
     standard::AUTHORIZATION,
     standard::CONTENT_TYPE,
     standard::IF_NONE_MATCH,
@@ -42,6 +45,7 @@ const REQUEST_HEADERS: [HeaderName; 7] = [
     names::IDEMPOTENCY_KEY,
     names::KEY_MINTED,
     names::READ,
+    otlp::TRACEPARENT,
 ];
 
 const PAUSE: Duration = Duration::from_millis(10);
@@ -155,7 +159,7 @@ impl Proxy<'_> {
         let contact = groups.contact_for(group, &groups.addresses()?, writes)?;
         let path = self.parts.uri.path();
         let streams = match self.api {
-            Api::Client => path.split('/').skip(4).eq(["watch"]),
+            Api::Client => path.split('/').skip(4).eq(["watch"]) || self.is_action(),
             Api::Admin => path.ends_with("/export"),
         };
         let request = self.request(&contact);
@@ -166,6 +170,13 @@ impl Proxy<'_> {
                 Err(sent) => sent,
             },
         };
+        if self.is_action() && matches!(sent, Err(NoAnswer::Broken)) {
+            // An action has no receipt, so it must not be sent again.
+            let mut lost = unavailable(group, "the connection broke while the action was running");
+            (lost.retryable, lost.outcome) = (false, wire::Outcome::Unknown);
+            groups.avoid(&contact);
+            return Err(lost);
+        }
         let problem = match &sent {
             Ok(answer) if answer.status.as_u16() < 400 => None,
             Ok(answer) => serde_json::from_slice::<Box<Problem>>(&answer.body).ok(),
@@ -209,6 +220,11 @@ impl Proxy<'_> {
         Ok(self.done(group, response))
     }
 
+    /// An action may wait for long, so it gets a connection of its own.
+    fn is_action(&self) -> bool {
+        kind_of_call(self.parts.uri.path()) == Some("a")
+    }
+
     fn request(&self, contact: &Contact) -> Request<Full<Bytes>> {
         let address = match self.api {
             Api::Client => &contact.address.client,
@@ -244,18 +260,17 @@ impl Proxy<'_> {
     ) -> Result<std::result::Result<Response, Sent>> {
         let (groups, watches) = (&self.node.cluster.groups, &self.node.watches);
         let env = &self.node.group.env;
-        // A watch claims its slot once it is open, and the other group limits its exports.
-        let (head, body) = match env
-            .until(self.deadline, groups.streams.request(request))
-            .await
-        {
+        let running = if self.is_action() { MAX_TIMEOUT_MS } else { 0 };
+        let deadline = self.deadline + Duration::from_millis(running);
+        // A watch claims its slot once it is open, and the other group limits the rest.
+        let (head, body) = match env.until(deadline, groups.streams.request(request)).await {
             Some(Ok(response)) => response.into_parts(),
             Some(Err(error)) if error.is_connect() => return Ok(Err(Err(NoAnswer::NotSent))),
             _ => return Ok(Err(Err(NoAnswer::Broken))),
         };
         if head.status != StatusCode::OK {
             let body = env
-                .until(self.deadline, Limited::new(body, PROBLEM_BYTES).collect())
+                .until(deadline, Limited::new(body, PROBLEM_BYTES).collect())
                 .await;
             let body = body.and_then(|body| body.ok()).ok_or(NoAnswer::Broken);
             return Ok(Err(body.map(|body| BufferedResponse {
@@ -264,8 +279,13 @@ impl Proxy<'_> {
                 body: body.to_bytes(),
             })));
         }
-        let watches = watches.clone();
-        let closing = async move { watches.closing().await };
+        let (watches, endless) = (watches.clone(), !self.is_action());
+        let closing = async move {
+            match endless {
+                true => watches.closing().await,
+                false => std::future::pending().await,
+            }
+        };
         let stream = body.into_data_stream().take_until(closing);
         let mut response = Response::new(Body::from_stream(stream));
         *response.headers_mut() = head.headers;

@@ -1,12 +1,14 @@
 //! The HTTP routes for queries. Responses have an ETag, and are 304 if the client's copy is
 //! current.
 
+use std::time::Duration;
+
 use axum::{
     body::Body,
     extract::{Request, State},
     response::Response,
 };
-use flower_api::wire::ReadClass;
+use flower_api::{logs::Kind, wire::ReadClass};
 use http::{HeaderValue, StatusCode, header as standard};
 
 use super::{
@@ -19,6 +21,7 @@ use crate::{
     metrics::CallKind,
     net::scoped::scoped,
     partition::read::query::{Key, canonical, is_canonical, is_named},
+    workers::{Ended, Observer, Report},
 };
 
 const LOCAL: HeaderValue = HeaderValue::from_static("local");
@@ -52,14 +55,24 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     let caller = call.identity.caller();
     node.group.gate().call(call.partition.name(), &caller)?;
     let key = Key::new(&call.partition, &name, args).for_caller(caller);
+    let observer = node.group.workers.observer();
     let answer = match node.group.reader.cached(&call.partition, &key, class) {
-        Some(answer) => answer,
+        Some(answer) => {
+            observer.count(Kind::Query, &name, false, None, Duration::ZERO);
+            if observer.has_readers() {
+                log_hit(&call, &name, observer);
+            }
+            answer
+        }
         None => {
+            let started = node.group.now();
             let query = node
                 .group
                 .reader
                 .query_key(&key, &permit, class, call.deadline);
             let answer = scoped(call.log_scope(), Box::pin(query).as_mut()).await;
+            let code = answer.as_ref().err().map(|problem| &*problem.code);
+            observer.count(Kind::Query, &name, false, code, node.group.now() - started);
             let meters = node.group.workers.meters();
             answer.inspect_err(|problem| meters.failed(call.partition.name(), problem))?
         }
@@ -87,4 +100,17 @@ async fn run_query(call: Call, body: Body) -> HandlerResult {
     headers.insert(standard::VARY, VARY);
     headers.insert(standard::CACHE_CONTROL, CACHE_CONTROL);
     Ok(response)
+}
+
+fn log_hit(call: &Call, function: &str, observer: &Observer) {
+    let ended = Ended {
+        kind: Kind::Query,
+        partition: call.partition.name(),
+        function,
+        scope: &call.log_scope(),
+        duration: Duration::ZERO,
+        problem: None,
+        cached: true,
+    };
+    observer.evaluated(&ended, Report::default());
 }

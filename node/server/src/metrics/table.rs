@@ -348,6 +348,27 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Memory limit suggested by the cache hit rate.",
     ),
+    counter(
+        "flower_function_calls_total",
+        &["function", "kind", "outcome"],
+        "Calls of each function: ok, fault (a declared one) or failed. Functions beyond the first \
+         200 count as _other.",
+    ),
+    histogram(
+        "flower_function_duration_seconds",
+        &["function", "kind"],
+        "Duration of each function's calls.",
+    ),
+    counter(
+        "flower_function_rows_read_total",
+        &["function", "kind"],
+        "Rows and index entries that each function has read.",
+    ),
+    gauge(
+        "flower_actions_running",
+        &[],
+        "Actions and endpoints that are running or waiting.",
+    ),
     gauge("flower_workers", &[], "Number of JavaScript workers."),
     counter(
         "flower_cache_sheds_total",

@@ -29,6 +29,11 @@ impl Admission {
         }
     }
 
+    /// Changes the rate, without granting a new burst.
+    pub(crate) fn set_rate(&mut self, a_second: u64) {
+        self.a_second = a_second.max(1) as f64;
+    }
+
     /// Admits one request.
     ///
     /// # Errors

@@ -6,6 +6,7 @@
 
 pub(crate) mod backfill;
 mod driver;
+mod observe;
 pub mod prepare;
 mod proposer;
 mod quota;
@@ -17,7 +18,10 @@ pub(crate) mod tracker;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_api::wire::{Problem, code};
+use flower_api::{
+    access::Caller,
+    wire::{Problem, code},
+};
 use flower_engine::{
     PatchBuilder, Space,
     key::meta,
@@ -108,7 +112,10 @@ impl Writer {
         deadline: Mono,
     ) -> Result<Reply, Refusal> {
         // Every mutation arrives here, so its rate is limited for the group as a whole.
-        if let Command::Mutate(call) = &work {
+        // The leases of scheduled actions must not lapse when a tenant has used up its calls.
+        if let Command::Mutate(call) = &work
+            && !(call.caller == Caller::Action && call.name.starts_with("__"))
+        {
             let admitted = self.0.gate.call(&call.scope.partition, &call.caller);
             admitted.map_err(Refusal::Problem)?;
         }

@@ -7,7 +7,7 @@ use flower_api::sizing::MemoryPlan;
 
 use crate::{
     capacity::limits::{self, Policy},
-    config::{ServeSettings, WriteOptions},
+    config::{Options, ServeSettings},
     consensus::node::{Node, NodeSettings},
     env::{Env, Fatal},
     group::Group,
@@ -61,11 +61,11 @@ impl Running {
     /// # Errors
     /// When a port is taken, the disk fails, or the directory is of another group or version.
     pub async fn start(parts: Parts) -> Result<Self, Fatal> {
-        Self::start_with(parts, WriteOptions::default()).await
+        Self::start_with(parts, Options::default()).await
     }
 
-    /// Like [`Self::start`], with options for the write path.
-    pub async fn start_with(mut parts: Parts, options: WriteOptions) -> Result<Self, Fatal> {
+    /// Like [`Self::start`], with further options.
+    pub async fn start_with(mut parts: Parts, options: Options) -> Result<Self, Fatal> {
         parts.env.probe = parts.metrics.clone();
         let env = &parts.env.clone();
         let front = Front::new(

@@ -17,7 +17,7 @@ use flower_engine::{
 use parking_lot::Mutex;
 use rand::{Rng, rngs::StdRng};
 
-use super::{Purpose, problems::internal};
+use super::{Purpose, Report, actions::Heaps, problems::internal};
 use crate::env::{Clock, LaneLocal, Mono};
 
 /// State that a worker thread shares with the supervisor.
@@ -75,6 +75,8 @@ pub struct Isolates {
     /// Whether this worker has served a named partition.
     shared: bool,
     cost: Option<Cost>,
+    report: Option<Report>,
+    pub(super) actions: Heaps,
 }
 
 /// One evaluation.
@@ -112,6 +114,8 @@ impl Isolates {
             root: None,
             shared: false,
             cost: None,
+            report: None,
+            actions: Heaps::default(),
         }
     }
 
@@ -149,6 +153,16 @@ impl Isolates {
         {
             problem.detail = format!("{} failed: {}", call.name, thrown.trim_end());
         }
+        self.report = Some(Report {
+            declared: isolate
+                .deployment()
+                .manifest
+                .functions
+                .contains_key(call.name),
+            rows_read: isolate.rows_read(),
+            thrown: isolate.thrown().map(str::to_owned),
+            console: isolate.take_console(),
+        });
         self.cost = evaluated.as_ref().ok().map(|done| done.cost);
         self.state.note(&evaluated, deadline);
         evaluated
@@ -164,7 +178,25 @@ impl Isolates {
         deadline: &Deadline,
     ) -> Result<Executed, CallError> {
         *self.state.bundle.lock() = Some(hash.to_owned());
-        self.isolate(&*view, hash)?.fire(due, view, stamp, deadline)
+        let isolate = self.isolate(&*view, hash)?;
+        let fired = isolate.fire(due, view, stamp, deadline);
+        self.report = Some(Report {
+            declared: true,
+            rows_read: isolate.rows_read(),
+            thrown: None,
+            console: isolate.take_console(),
+        });
+        fired
+    }
+
+    /// Takes what this job's evaluation did; the default if it ran none.
+    pub(crate) fn take_report(&mut self) -> Report {
+        self.report.take().unwrap_or_default()
+    }
+
+    /// A new secret seed.
+    pub(crate) fn entropy(&self) -> [u8; 32] {
+        self.entropy.lock().random()
     }
 
     /// Takes the cost of the last evaluation, if it succeeded.
@@ -227,14 +259,14 @@ impl Isolates {
         done
     }
 
-    fn load(&self, deployment: Arc<Deployment>) -> Result<Isolate, CallError> {
+    pub(super) fn load(&self, deployment: Arc<Deployment>) -> Result<Isolate, CallError> {
         let hash = deployment.hash.clone();
         let loaded = self.loading(|| Isolate::new(deployment, &self.limits));
         let mut isolate = loaded.map_err(|why| {
             let detail = format!("cannot load deployment {hash} on this node: {why}");
             CallError::Refused(internal(detail))
         })?;
-        isolate.seed_crypto(self.entropy.lock().random());
+        isolate.seed_crypto(self.entropy());
         Ok(isolate)
     }
 
@@ -335,6 +367,7 @@ impl Isolates {
     /// Runs after each call, and drops isolates that are worn out or unhealthy.
     pub(super) fn settle(&mut self) {
         let mut heap = 0;
+        self.report = None;
         for kept in [&mut self.kept, &mut self.spare] {
             kept.take_if(|isolate| isolate.must_recycle());
             heap += kept.as_ref().map_or(0, Isolate::memory_bytes);

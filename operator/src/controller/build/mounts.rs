@@ -5,7 +5,10 @@ use k8s_openapi::api::core::v1::PodSpec;
 use serde_json::{Value, json};
 
 use super::CONTAINER;
-use crate::controller::validate::{ValidatedCluster, backup::Location};
+use crate::{
+    controller::validate::{ValidatedCluster, backup::Location},
+    crd::EnvSource,
+};
 
 /// Set in exactly those pods that serve TLS.
 pub(crate) const TLS_VARIABLE: &str = "FLOWER_TLS_DIR";
@@ -13,6 +16,7 @@ pub(crate) const TLS_VARIABLE: &str = "FLOWER_TLS_DIR";
 pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_BACKUP_URL";
 const TLS_DIR: &str = "/etc/flower/tls";
 const JWT_DIR: &str = "/etc/flower/jwt";
+const APP_ENV_DIR: &str = "/etc/flower/app-env";
 
 /// Whether the database container sets a variable.
 pub(crate) fn sets(pod: &PodSpec, variable: &str) -> bool {
@@ -43,7 +47,10 @@ pub(super) fn variables(cluster: &ValidatedCluster) -> impl Iterator<Item = Valu
             ("FLOWER_BACKUP_INTERVAL_MS", ms(backup.interval_seconds)),
         ]);
     }
-    all.extend(end_user_variables(cluster));
+    let mut overridable = [end_user_variables(cluster), app_variables(cluster)].concat();
+    // `spec.pod.env` takes precedence, and server-side apply rejects duplicate names.
+    overridable.retain(|(name, _)| cluster.pod.env.iter().all(|own| own.name != *name));
+    all.extend(overridable);
     all.into_iter()
         .filter_map(|(name, value)| Some(json!({ "name": name, "value": value? })))
 }
@@ -89,12 +96,38 @@ fn end_user_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<S
             ),
         ]);
     }
-    // `spec.pod.env` takes precedence, and server-side apply rejects duplicate names.
-    all.retain(|(name, _)| cluster.pod.env.iter().all(|own| own.name != *name));
     all
 }
 
+fn app_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<String>)> {
+    let directory = (!cluster.env_from.is_empty()).then(|| APP_ENV_DIR.to_owned());
+    vec![
+        ("FLOWER_APP_ENV", directory),
+        ("FLOWER_EGRESS_ALLOW", cluster.egress.clone()),
+    ]
+}
+
+/// One directory with the keys of all sources. A missing one must not keep the database from
+/// starting; the deployment that needs its keys fails instead.
+fn add_app_env(sources: &[EnvSource], pod: &mut Value) {
+    let project = |source: &EnvSource| {
+        let secret = source.secret_ref.as_ref().map(|one| ("secret", one));
+        let (kind, object) =
+            secret.or(source.config_map_ref.as_ref().map(|one| ("configMap", one)))?;
+        Some(json!({ kind: { "name": object.name, "optional": true } }))
+    };
+    if !sources.is_empty() {
+        let projected = json!({ "sources": Vec::from_iter(sources.iter().filter_map(project)) });
+        push(
+            &mut pod["volumes"],
+            json!({ "name": "app-env", "projected": projected }),
+        );
+        mount(pod, "app-env", APP_ENV_DIR, true);
+    }
+}
+
 pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
+    add_app_env(&cluster.env_from, pod);
     if let Some(secret) = cluster
         .end_users
         .as_ref()

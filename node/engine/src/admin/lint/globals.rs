@@ -11,12 +11,16 @@ fn remedy(global: &str) -> Option<&'static str> {
         "setTimeout" | "setInterval" | "setImmediate" | "queueMicrotask" => {
             "declare a timer to run code later"
         }
-        "fetch" | "XMLHttpRequest" | "WebSocket" | "Request" | "Response" | "Headers"
-        | "FormData" | "AbortController" => "call outside services from a queue worker",
+        "fetch" | "Request" | "Response" | "Headers" | "AbortController" => {
+            "call outside services from an action"
+        }
         "Buffer" | "Blob" | "ReadableStream" | "SharedArrayBuffer" => {
             "use Uint8Array and TextEncoder"
         }
-        "process" | "localStorage" | "sessionStorage" => "keep settings and state in a table",
+        "process" => "declare a variable() or a secret(), and read it in an action",
+        "localStorage" | "sessionStorage" => "keep state in a table",
+        "XMLHttpRequest" | "WebSocket" => "use fetch in an action",
+        "FormData" => "use URLSearchParams or JSON",
         "Intl" => "format values in the client",
         "performance" | "Temporal" => "use Date",
         "require" => "use import",

@@ -22,12 +22,9 @@ impl Random {
         self.0.replace(Some(ChaCha20Rng::from_seed(entropy)));
     }
 
-    fn bytes(&self, slot: &Slot, length: usize) -> Result<Vec<u8>, &'static str> {
-        if !slot
-            .borrow()
-            .as_ref()
-            .is_some_and(|call| call.transaction.writable)
-        {
+    fn bytes(&self, slot: &Slot, meter: &Meter, length: usize) -> Result<Vec<u8>, &'static str> {
+        let writes = (slot.borrow().as_ref()).is_some_and(|call| call.transaction.writable);
+        if !writes && !meter.in_action.get() {
             return Err(
                 "crypto is only available in mutations and timers; generate the value there",
             );
@@ -48,9 +45,10 @@ pub(super) fn functions<'js>(
     random: &Random,
 ) -> Result<Object<'js>, Error> {
     let (meter, slot, random) = (Rc::clone(meter), Rc::clone(slot), random.clone());
+    let state = Rc::clone(&meter);
     let random = move |ctx: Ctx<'js>, length: usize| {
         let bytes = random
-            .bytes(&slot, length)
+            .bytes(&slot, &state, length)
             .map_err(|why| Exception::throw_type(&ctx, why))?;
         ArrayBuffer::new_copy(ctx, bytes)
     };

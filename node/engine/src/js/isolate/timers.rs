@@ -1,4 +1,4 @@
-//! Runs the handlers of timers and cron schedules.
+//! Runs the handlers of timers, cron schedules and migrations.
 
 use std::sync::Arc;
 
@@ -10,10 +10,15 @@ use flower_api::{
 
 use super::Isolate;
 use crate::{
-    CallError, Deadline, Stamp, View,
-    jobs::{Due, Executed, Store, rejected},
+    CallError, Deadline, PatchBuilder, Stamp, View,
+    jobs::{
+        Due, Executed, Store,
+        migration::{self, Batch, Visited},
+        rejected,
+    },
     js::{calls, engine::Outcome},
     problem,
+    txn::transaction::Transaction,
 };
 
 impl Isolate {
@@ -36,25 +41,22 @@ impl Isolate {
     ) -> Result<Executed, CallError> {
         self.forget_failure();
         let mut tx = self.begin(view, Caller::Service, stamp, deadline, true)?;
+        if migration::name_of(due).is_some() {
+            let Some(batch) = Batch::open(&mut tx, due).map_err(rejected)? else {
+                return Ok(Executed::new(tx, Changed::default()));
+            };
+            let (mut tx, visited) = self.migrate(tx, &due.name, &batch.arguments(), deadline)?;
+            let changed = batch.finish(&mut tx, visited).map_err(rejected)?;
+            return Ok(Executed::new(tx, changed));
+        }
         // A deployment may have removed the declaration since the timer was found.
         let taken = Store::open(&mut tx, &due.name).map_or(Ok(None), |mut store| store.take(due));
         let Some(args) = taken.map_err(rejected)? else {
             return Ok(Executed::new(tx, Changed::default()));
         };
-        let handler = format!("__{}", due.name);
-        let (outcome, running) = self.run(tx, deadline, |engine| {
-            engine.invoke(FunctionKind::Mutation, &handler, &args, stamp)
-        });
-        let mut running = running.ok_or_else(|| failed("the timer lost its transaction"))?;
-        if let Err(error) = self
-            .ended(&running)
-            .and_then(|()| self.check(&due.name, outcome))
-        {
-            self.failed_reads = Some(std::mem::take(&mut running.transaction.reads).finish());
-            return Err(error);
-        }
+        let (tx, _) = self.run_handler(tx, &due.name, &args, deadline)?;
         Ok(Executed::new(
-            running.transaction,
+            tx,
             Changed {
                 count: 1,
                 next: None,
@@ -62,7 +64,58 @@ impl Isolate {
         ))
     }
 
-    fn check(&self, name: &str, outcome: Outcome) -> Result<(), CallError> {
+    /// Evaluates a migration for the row after `after`, and returns its writes.
+    pub(crate) fn try_migration(
+        &mut self,
+        (name, after): (&str, &str),
+        view: Arc<dyn View>,
+        stamp: Stamp,
+        deadline: &Deadline,
+    ) -> Result<PatchBuilder, CallError> {
+        self.forget_failure();
+        let tx = self.begin(view, Caller::Service, stamp, deadline, true)?;
+        let name = format!("{}{name}", migration::PREFIX);
+        let (tx, _) = self.migrate(tx, &name, &migration::arguments(after, None, 1), deadline)?;
+        Ok(tx.finish().1)
+    }
+
+    fn migrate(
+        &mut self,
+        tx: Transaction,
+        name: &str,
+        args: &str,
+        deadline: &Deadline,
+    ) -> Result<(Transaction, Visited), CallError> {
+        let (tx, result) = self.run_handler(tx, name, args, deadline)?;
+        let visited = serde_json::from_str(&result).map_err(|why| failed(&why.to_string()))?;
+        Ok((tx, visited))
+    }
+
+    fn run_handler(
+        &mut self,
+        tx: Transaction,
+        name: &str,
+        args: &str,
+        deadline: &Deadline,
+    ) -> Result<(Transaction, String), CallError> {
+        let (handler, stamp) = (format!("__{name}"), tx.stamp);
+        let (outcome, running) = self.run(tx, deadline, |engine| {
+            engine.invoke(FunctionKind::Mutation, &handler, args, stamp)
+        });
+        let mut running = running.ok_or_else(|| failed("the timer lost its transaction"))?;
+        match self
+            .ended(&running)
+            .and_then(|()| self.check(name, outcome))
+        {
+            Ok(result) => Ok((running.transaction, result)),
+            Err(error) => {
+                self.failed_reads = Some(std::mem::take(&mut running.transaction.reads).finish());
+                Err(error)
+            }
+        }
+    }
+
+    fn check(&self, name: &str, outcome: Outcome) -> Result<String, CallError> {
         if let Outcome::Fault(fault) = outcome {
             return Err(failed(&format!(
                 "the handler threw the fault {fault:.1000}"
@@ -78,7 +131,6 @@ impl Isolate {
             retention_ms: None,
         };
         calls::result(name, &function, outcome, false, &self.limits)
-            .map(drop)
             .map_err(|failure| self.locate(failure))
             .map_err(|failure| failure.log.as_deref().map_or(failure.error, failed))
     }

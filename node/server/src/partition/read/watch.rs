@@ -220,8 +220,11 @@ impl Watches {
         inner.proxied_slots.set_limit(limits.watches);
         inner.names.set_limit(bounds(&limits).bytes);
         inner.queries.registry().hub.set_bounds(bounds(&limits));
-        *inner.admission.lock() = Admission::new(limits.opens);
-        *inner.anonymous_admission.lock() = Admission::new(limits.opens * 7 / 8);
+        inner.admission.lock().set_rate(limits.opens);
+        inner
+            .anonymous_admission
+            .lock()
+            .set_rate(limits.opens * 7 / 8);
         let outboxes = inner.outboxes.lock();
         let proxied = inner.proxied.load(Ordering::Relaxed);
         if proxied > inner.limits.watches && outboxes.len() as u64 + 2 * proxied > limits.watches {

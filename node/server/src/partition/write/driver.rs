@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use flower_api::wire::Problem;
+use flower_api::wire::{Problem, code};
 use flower_engine::{
     Deadline, EntryKind, LogScope, Overlay, Patch, View, ViewError,
     fair::Account,
@@ -21,14 +21,14 @@ use rand::RngCore;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::{
-    Deferred, Writer, WriterParts, prepare, proposer::ToPropose, quota::StorageCheck,
-    tracker::Tracker,
+    Deferred, Writer, WriterParts, observe::Evaluation, prepare, proposer::ToPropose,
+    quota::StorageCheck, tracker::Tracker,
 };
 use crate::{
     consensus::Leadership,
     env::{Fatal, Mono},
     net::permit::MemoryPermit,
-    workers::{Class, Isolates, Request},
+    workers::{Class, Isolates, Report, Request},
 };
 
 /// How long a command may wait for a worker; longer than any call may run.
@@ -39,6 +39,9 @@ struct Waiting {
     answer: oneshot::Sender<Result<Reply, Refusal>>,
     deadline: Mono,
     scope: LogScope,
+    arrived: Mono,
+    /// The latest evaluation of its command. Earlier ones were discarded after a conflict.
+    evaluation: Option<Evaluation>,
     /// The memory permit of its command.
     _permit: MemoryPermit,
 }
@@ -140,6 +143,8 @@ impl Driver {
             answer,
             deadline,
             scope: LogScope::current(),
+            arrived: self.parts.env.clock.mono(),
+            evaluation: None,
             _permit: permit,
         };
         self.waiting.insert(ticket, waiting);
@@ -212,7 +217,13 @@ impl Driver {
     }
 
     fn answer(&mut self, ticket: Ticket, answer: Result<Reply, Refusal>) {
-        if let Some(waiting) = self.waiting.remove(&ticket) {
+        if let Some(mut waiting) = self.waiting.remove(&ticket) {
+            match &answer {
+                Ok(reply) => self.observe(&mut waiting, Ok(reply)),
+                Err(Refusal::Problem(problem)) => self.observe(&mut waiting, Err(problem)),
+                Err(Refusal::Unknown) => self.observe(&mut waiting, Err(&super::unknown())),
+                Err(Refusal::NotLeading) => {}
+            }
             // The caller may have gone away.
             let _ = waiting.answer.send(answer);
         }
@@ -221,9 +232,10 @@ impl Driver {
     /// Replies with the validated outcome once a quorum confirms this node's leadership. The
     /// sequencer does not wait for that.
     fn confirm(&mut self, ticket: Ticket, term: u64, judged: Result<Reply, Box<Problem>>) {
-        let Some(waiting) = self.waiting.remove(&ticket) else {
+        let Some(mut waiting) = self.waiting.remove(&ticket) else {
             return;
         };
+        self.observe(&mut waiting, judged.as_ref().map_err(|problem| &**problem));
         let consensus = self.parts.consensus.clone();
         let confirmation = async move {
             let answer = match consensus.still_leads(term, waiting.deadline).await {
@@ -235,6 +247,38 @@ impl Driver {
         let _ = self
             .deferred
             .send(Deferred::Confirm(Box::pin(confirmation)));
+    }
+
+    fn observe(&self, waiting: &mut Waiting, outcome: Result<&Reply, &Problem>) {
+        if let Some(evaluation) = waiting.evaluation.take() {
+            let times = (waiting.arrived, self.parts.env.clock.mono());
+            evaluation.observe(
+                self.parts.workers.observer(),
+                &waiting.scope,
+                times,
+                outcome,
+            );
+        }
+    }
+
+    /// Hands an evaluation to the sequencer.
+    fn prepared(
+        &mut self,
+        job: JobId,
+        evaluation: Evaluation,
+        (outcome, reads): prepare::Outcome,
+    ) -> Result<(), Fatal> {
+        self.charge(&evaluation.work, evaluation.times.1 - evaluation.times.0);
+        self.count(&evaluation.work, &outcome);
+        let caller = self.lane.first_caller(job);
+        if let Some(waiting) = caller.and_then(|ticket| self.waiting.get_mut(&ticket)) {
+            waiting.evaluation = Some(evaluation);
+        }
+        self.step(Event::Prepared {
+            job,
+            outcome,
+            reads,
+        })
     }
 
     fn charge(&mut self, work: &Command, time: Duration) {
@@ -301,29 +345,32 @@ impl Driver {
             if let Some(cost) = isolates.take_cost() {
                 metrics.propagation(&cost);
             }
-            (clock.mono() - started, done)
+            ((started, clock.mono()), isolates.take_report(), done)
         };
         // Fails only during shutdown, which fails every waiting call.
         let _ = workers.submit(request, run, move |prepared| {
             writer.drive(|driver| {
-                let (time, (outcome, reads)) = match prepared {
-                    Ok((time, outcome)) => (
-                        time,
-                        outcome.map_err(|error| Fatal::new(error.to_string()))?,
-                    ),
+                let (times, report, outcome) = prepared.unwrap_or_else(|problem| {
                     // An empty read set: a call that timed out is not retried after a conflict.
-                    Err(problem) => (
-                        driver.parts.env.clock.mono() - queued,
-                        (Prepared::Refuse(problem), Some(Arc::default())),
-                    ),
-                };
-                driver.charge(&charged, time);
-                driver.count(&charged, &outcome);
-                driver.step(Event::Prepared {
+                    let outcome = (Prepared::Refuse(problem), Some(Arc::default()));
+                    let declared =
+                        matches!(&outcome.0, Prepared::Refuse(why) if why.code == code::BUDGET);
+                    let report = Report {
+                        declared,
+                        ..Report::default()
+                    };
+                    ((queued, driver.parts.env.clock.mono()), report, Ok(outcome))
+                });
+                let outcome = outcome.map_err(|error| Fatal::new(error.to_string()))?;
+                driver.prepared(
                     job,
+                    Evaluation {
+                        work: charged,
+                        times,
+                        report,
+                    },
                     outcome,
-                    reads,
-                })
+                )
             });
         });
     }

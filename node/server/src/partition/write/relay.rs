@@ -79,7 +79,8 @@ pub(super) async fn send(
         args: &call.args,
         fingerprint: call.fingerprint,
     };
-    let Some(request) = (call.args.len() <= ARGS_BYTES)
+    // Only HTTP carries the context of a trace.
+    let Some(request) = (call.args.len() <= ARGS_BYTES && LogScope::current().trace().is_none())
         .then_some(&(request, &call.caller))
         .and_then(encode)
     else {
@@ -183,9 +184,11 @@ impl Leader {
             deadline: begun + request.time_left,
         };
         let path = ["/v1/p/", request.partition, "/m/", request.name].concat();
-        let id = origin.request_id.clone();
-        let scope = LogScope::new(
-            move || tracing::error_span!(target: log_target!(), "call", request_id = id, path),
+        let id = Arc::<str>::from(request.id);
+        let scope = LogScope::of_request(
+            id.clone(),
+            None,
+            move || tracing::error_span!(target: log_target!(), "call", request_id = &*id, path),
         );
         let permit = MemoryPermit::default();
         let routed = pin!(self.router.mutate(call, &permit, &origin));

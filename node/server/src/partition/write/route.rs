@@ -11,7 +11,10 @@ use flower_api::{
     admin,
     wire::{Outcome, Problem, code, header},
 };
-use flower_engine::sequencer::{Command, Mutation, Refusal, Reply};
+use flower_engine::{
+    LogScope,
+    sequencer::{Command, Mutation, Refusal, Reply},
+};
 use http::{HeaderName, HeaderValue, Method, Request};
 use http_body_util::Full;
 use serde::de::DeserializeOwned;
@@ -22,6 +25,7 @@ use crate::{
     net::{
         dial::BufferedResponse,
         forward::{Forwarder, NoAnswer},
+        otlp,
         permit::MemoryPermit,
     },
 };
@@ -384,6 +388,9 @@ fn onward(
         .header(DEADLINE_MS, left.as_millis().to_string());
     if let Some(authorization) = &origin.authorization {
         request = request.header(http::header::AUTHORIZATION, authorization);
+    }
+    if let Some(trace) = LogScope::current().trace() {
+        request = request.header(otlp::TRACEPARENT, otlp::traceparent(trace));
     }
     request.body(Full::new(body)).unwrap_or_default()
 }

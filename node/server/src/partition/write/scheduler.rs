@@ -1,16 +1,16 @@
-//! Submits due timers and cron runs to the sequencer while this node leads.
+//! Submits due timers, cron runs and batches of migrations to the sequencer while this node leads.
 //!
 //! Timers live in the state; memory holds the runs in progress and one due time per partition. If
 //! the application declares no timers, this task sleeps until the next deployment or election.
 
-mod agenda;
+pub(crate) mod agenda;
 
 use std::{sync::Arc, time::Duration};
 
 use flower_api::wire::code;
 use flower_engine::{
     ViewError,
-    jobs::Command,
+    jobs::{Command, migration},
     sequencer::{self, Reply},
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
@@ -124,8 +124,10 @@ impl Scheduler {
         }
         let problem = match submit(sequencer::Command::Fire(due.clone())).await {
             Ok(Reply::Jobs(changed)) if changed.count > 0 => {
-                let late_ms = self.env.clock.wall_ms().saturating_sub(due.at);
-                self.metrics.timers.committed(late_ms);
+                if migration::name_of(due).is_none() {
+                    let late_ms = self.env.clock.wall_ms().saturating_sub(due.at);
+                    self.metrics.timers.committed(late_ms);
+                }
                 return Ran::Committed;
             }
             Ok(_) => return Ran::Other,

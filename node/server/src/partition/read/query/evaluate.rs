@@ -7,6 +7,8 @@ use std::{
 
 use flower_api::{
     Revision,
+    access::IDENTITY_NEEDED,
+    logs::Kind,
     wire::{Problem, code},
 };
 use flower_engine::{
@@ -22,7 +24,7 @@ use crate::{
         evaluation::{read_stamp, unreadable},
         registry::ResultSender,
     },
-    workers::{Call, Class, Isolates, Purpose, Request},
+    workers::{Call, Class, Ended, Isolates, Purpose, Request},
 };
 
 /// How long the evaluation of a watched query may wait for a worker.
@@ -196,8 +198,25 @@ impl Queries {
                     }
                     Err(CallError::Storage(error)) => return Err(unreadable(&env.tasks, &error)),
                 };
-            let time = env.clock.mono() - started;
-            queries.0.workers.meters().charge(partition.name(), time);
+            let (workers, ended) = (&queries.0.workers, env.clock.mono());
+            workers.meters().charge(partition.name(), ended - started);
+            let problem = result.as_ref().err();
+            // An evaluation that needed the caller's identity is repeated with it.
+            if problem.is_none_or(|problem| problem.code != IDENTITY_NEEDED) {
+                let (report, scope) = (isolates.take_report(), &LogScope::current());
+                let observer = workers.observer();
+                observer.span(scope, "evaluate", (started, ended), Some(report.rows_read));
+                let call = Ended {
+                    kind: Kind::Query,
+                    partition: partition.name(),
+                    function: name,
+                    scope,
+                    duration: ended - started,
+                    problem,
+                    cached: false,
+                };
+                observer.evaluated(&call, report);
+            }
             let reads = reads.map(|reads| partition.reads(reads));
             Ok(Arc::new(Outcome::new(&query.key, result, reads)))
         }

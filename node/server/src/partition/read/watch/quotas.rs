@@ -64,7 +64,7 @@ impl Quotas {
         Claim {
             held: self.held.clone(),
             groups: match caller {
-                Caller::Service | Caller::Admin => Vec::new(),
+                Caller::Service | Caller::Admin | Caller::Action => Vec::new(),
                 Caller::Anonymous => vec![Group::Visitors(name()), Group::AllVisitors],
                 Caller::User(_) | Caller::AnyUser => vec![Group::Users(name())],
             },

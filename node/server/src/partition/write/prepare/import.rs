@@ -162,6 +162,7 @@ fn begin(
         }
     }
     import::trimmed(view, header, &mut patch)?;
+    import::migrated(view, header, &mut patch)?;
     let mark = Mark::begin(&call.import, header);
     Ok(moved(patch, &mark))
 }

@@ -1,11 +1,11 @@
-//! The earliest due time of each partition that has pending timers.
+//! The earliest due time of each partition that has pending timers, or else scheduled actions.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{PartitionId, jobs::Kind};
 use flower_engine::{
     Space, View, ViewError,
-    jobs::{self, Declarations, Due},
+    jobs::{self, Declarations, Due, migration},
     key::meta,
     partition::{
         Partition,
@@ -19,10 +19,12 @@ use crate::consensus::storage::recent::Recent;
 /// Partitions examined before the scheduler yields.
 const VISITS: usize = 128;
 
-pub(super) type Run = (Partition, Due);
+pub(crate) type Run = (Partition, Due);
 
 #[derive(Default)]
-pub(super) struct Agenda {
+pub(crate) struct Agenda {
+    /// Whether it lists scheduled actions instead of timers and migrations.
+    of_actions: bool,
     declarations: Declarations,
     /// The log index up to which changes have been noted.
     seen: Option<u64>,
@@ -31,11 +33,18 @@ pub(super) struct Agenda {
     times: BTreeMap<Partition, u64>,
     by_time: BTreeSet<(u64, Partition)>,
     running: BTreeSet<Run>,
-    /// Whether any deployment has declared timers.
+    /// Whether any deployment has declared jobs of its kind.
     pub has_timers: bool,
 }
 
 impl Agenda {
+    pub fn of_actions() -> Self {
+        Self {
+            of_actions: true,
+            ..Self::default()
+        }
+    }
+
     /// Schedules a visit to each partition whose timers may have changed up to `index`.
     pub fn follow(
         &mut self,
@@ -58,7 +67,7 @@ impl Agenda {
         };
         let keys = entries.iter().flat_map(|entry| entry.keys.iter());
         let names: BTreeSet<_> = keys
-            .filter_map(|(space, key)| affected(*space, key))
+            .filter_map(|(space, key)| affected(self.of_actions, *space, key))
             .collect();
         for partition in names.into_iter().flat_map(Partition::new) {
             self.visit_by(&partition, now);
@@ -120,12 +129,25 @@ impl Agenda {
         if let Some(deployment) = self.declarations.get(view)?
             && view.get(Space::Meta, meta::IMPORTING)?.is_none()
         {
-            for (name, _) in deployment
-                .manifest
+            let manifest = &deployment.manifest;
+            if !self.of_actions && !manifest.migrations.is_empty() {
+                self.has_timers = true;
+                match migration::next(view, deployment)? {
+                    Some(due) if due.at > now => later.push(due.at),
+                    due => {
+                        let run = due.map(|due| (partition.clone(), due));
+                        found.extend(run.filter(|run| !self.running.contains(run)));
+                    }
+                }
+            }
+            let listed = manifest
                 .jobs
                 .iter()
-                .filter(|(_, job)| job.kind != Kind::Queue)
-            {
+                .filter(|(name, job)| match self.of_actions {
+                    true => manifest.actions.contains_key(*name),
+                    false => job.kind != Kind::Queue,
+                });
+            for (name, _) in listed {
                 self.has_timers = true;
                 let limit = found.len() + capacity;
                 jobs::upcoming(view, deployment, name, |due| {
@@ -154,11 +176,16 @@ impl Agenda {
 }
 
 /// The partition whose timers a write to this stored key may change.
-fn affected(space: Space, key: &[u8]) -> Option<&str> {
+fn affected(of_actions: bool, space: Space, key: &[u8]) -> Option<&str> {
     let (name, key) = owner_of(space, key).unwrap_or((PartitionId::ROOT, key));
     let relevant = match space {
-        Space::Index => key.starts_with(b"__timer_"),
-        Space::Meta => key == meta::ACTIVE || key == meta::IMPORTING || key.starts_with(meta::CRON),
+        Space::Index => key.starts_with(if of_actions { b"__queue_" } else { b"__timer_" }),
+        Space::Meta => {
+            [meta::ACTIVE, meta::IMPORTING].contains(&key)
+                || [meta::CRON, meta::MIGRATION]
+                    .iter()
+                    .any(|prefix| key.starts_with(prefix))
+        }
         _ => false,
     };
     relevant.then_some(name)

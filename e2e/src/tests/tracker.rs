@@ -1,0 +1,37 @@
+//! The tracker example, from its own manifest. The checks are in
+//! `e2e/browser/tests/tracker/cluster.test.mjs`, which shares a scenario with the browser test.
+
+use anyhow::Result;
+use tokio::process::Command;
+
+use super::Test;
+use crate::cluster::Fixture;
+use crate::net::GATEWAY;
+use crate::paths::{root, target};
+use crate::{programs, run::show};
+
+/// The test.
+pub const TEST: Test = Test {
+    name: "tracker",
+    in_ci: false,
+    description: "the tracker example serves teams in two groups to Chromium; secrets are required and rotate; private destinations need spec.app.egress.allow",
+    run: |fixture| Box::pin(run(fixture)),
+};
+
+async fn run(fixture: Fixture) -> Result<String> {
+    let built = target().join("debug");
+    let mut path = vec![built.clone(), programs::path("kubectl")?.with_file_name("")];
+    let inherited = std::env::var_os("PATH").unwrap_or_default();
+    path.extend(std::env::split_paths(&inherited));
+    let mut command = Command::new(root().join("e2e/browser/run"));
+    command
+        .arg("tracker/cluster")
+        .env("PATH", std::env::join_paths(path)?)
+        .env("CARGO_TARGET_DIR", target())
+        .env("FLOWER", built.join("flower"))
+        .env("KUBECONFIG", fixture.cluster.paths.kubeconfig("admin"))
+        .env("NAMESPACE", &fixture.namespace)
+        .env("GATEWAY", GATEWAY);
+    show(command).await?;
+    Ok("teams signed up in both groups; every pod took webhooks and a rotated secret".into())
+}

@@ -1,0 +1,195 @@
+//! The destinations that actions may connect to: all public addresses, and a configured list.
+
+use std::{
+    net::{IpAddr, Ipv4Addr, Ipv6Addr},
+    str::FromStr,
+};
+
+use ipnet::{IpNet, Ipv4Net, Ipv6Net};
+
+/// The most entries in the list.
+pub const MAX_ENTRIES: usize = 64;
+
+const fn v4(a: u8, b: u8, c: u8, length: u8) -> Ipv4Net {
+    Ipv4Net::new_assert(Ipv4Addr::new(a, b, c, 0), length)
+}
+
+const fn v6(a: u16, b: u16, length: u8) -> Ipv6Net {
+    Ipv6Net::new_assert(Ipv6Addr::new(a, b, 0, 0, 0, 0, 0, 0), length)
+}
+
+/// IANA's special-purpose ranges that are not globally reachable, multicast, and the address of
+/// Azure's host agent.
+const RESERVED_V4: [Ipv4Net; 15] = [
+    v4(0, 0, 0, 8),
+    v4(10, 0, 0, 8),
+    v4(100, 64, 0, 10),
+    v4(127, 0, 0, 8),
+    Ipv4Net::new_assert(Ipv4Addr::new(168, 63, 129, 16), 32),
+    v4(169, 254, 0, 16),
+    v4(172, 16, 0, 12),
+    v4(192, 0, 0, 24),
+    v4(192, 0, 2, 24),
+    v4(192, 88, 99, 24),
+    v4(192, 168, 0, 16),
+    v4(198, 18, 0, 15),
+    v4(198, 51, 100, 24),
+    v4(203, 0, 113, 24),
+    v4(224, 0, 0, 3),
+];
+const GLOBAL_V6: Ipv6Net = v6(0x2000, 0, 3);
+/// Within [`GLOBAL_V6`]: protocol assignments such as Teredo, documentation, and 6to4.
+const RESERVED_V6: [Ipv6Net; 4] = [
+    v6(0x2001, 0, 23),
+    v6(0x2001, 0xdb8, 32),
+    v6(0x2002, 0, 16),
+    v6(0x3fff, 0, 20),
+];
+const NAT64: Ipv6Net = v6(0x64, 0xff9b, 96);
+
+/// The address that a connection really reaches: some IPv6 addresses stand for an IPv4 one.
+fn target(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(v6) if NAT64.contains(&v6) => Ipv4Addr::from_bits(v6.to_bits() as u32).into(),
+        address => address,
+    }
+}
+
+fn is_public(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(v4) => !RESERVED_V4.iter().any(|net| net.contains(&v4)),
+        IpAddr::V6(v6) => {
+            GLOBAL_V6.contains(&v6) && !RESERVED_V6.iter().any(|net| net.contains(&v6))
+        }
+    }
+}
+
+/// The destinations that are allowed although they are not public.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Policy {
+    networks: Vec<IpNet>,
+    /// In lower case. One that starts with a dot matches the names that end with it.
+    names: Vec<String>,
+}
+
+impl Policy {
+    /// Whether a connection to `address` is allowed. `name` is the host name that resolved to it.
+    pub fn allows(&self, name: Option<&str>, address: IpAddr) -> bool {
+        let address = target(address);
+        let name = name.map(|name| name.trim_end_matches('.').to_ascii_lowercase());
+        let is_named = |listed: &String| {
+            name.as_ref().is_some_and(|name| {
+                name == listed || listed.starts_with('.') && name.ends_with(listed)
+            })
+        };
+        is_public(address)
+            || self.networks.iter().any(|net| net.contains(&address))
+            || self.names.iter().any(is_named)
+    }
+}
+
+fn is_host_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        let plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+        (1..=63).contains(&label.len()) && label.bytes().all(plain)
+    };
+    let last = name.rsplit('.').next().unwrap_or_default();
+    name.len() <= 253 && name.split('.').all(is_label) && last.parse::<u64>().is_err()
+}
+
+impl FromStr for Policy {
+    type Err = String;
+
+    /// Parses a comma-separated list of addresses, networks, host names and `*.domain` patterns.
+    fn from_str(list: &str) -> Result<Self, String> {
+        let mut policy = Self::default();
+        for entry in list.split(',').map(str::trim).filter(|e| !e.is_empty()) {
+            let network = entry
+                .parse()
+                .or_else(|_| entry.parse::<IpAddr>().map(IpNet::from));
+            match network {
+                Ok(network) => policy.networks.push(network),
+                Err(_) if is_host_name(entry.strip_prefix("*.").unwrap_or(entry)) => {
+                    let name = entry.trim_start_matches('*');
+                    policy.names.push(name.to_ascii_lowercase());
+                }
+                Err(_) => {
+                    return Err(format!(
+                        "'{entry:.80}' is not an address, a network such as 10.0.0.0/8, a host \
+                         name or a pattern such as *.svc.cluster.local; leave out any scheme or port"
+                    ));
+                }
+            }
+        }
+        match policy.networks.len() + policy.names.len() > MAX_ENTRIES {
+            true => Err(format!("the list has more than {MAX_ENTRIES} entries")),
+            false => Ok(policy),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn allows(list: &str, name: Option<&str>, address: &str) -> bool {
+        let policy: Policy = list.parse().unwrap();
+        policy.allows(name, address.parse().unwrap())
+    }
+
+    #[test]
+    fn only_public_addresses_are_allowed_by_default() {
+        let refused = "0.0.0.0 10.1.2.3 100.100.100.200 127.0.0.1 127.255.0.9 168.63.129.16 \
+            169.254.169.254 172.16.0.1 172.31.255.255 192.168.1.1 198.19.0.1 224.0.0.1 \
+            255.255.255.255 :: ::1 ::127.0.0.1 ::ffff:10.0.0.1 64:ff9b::a9fe:a9fe 64:ff9b:1::1 \
+            fc00::1 fd00:ec2::254 fe80::1 ff02::1 2001::1 2001:db8::1 2002:7f00:1::";
+        for address in refused.split_whitespace() {
+            assert!(!allows("", Some("example.com"), address), "{address}");
+        }
+        let public = "1.1.1.1 100.128.0.1 172.15.0.1 172.32.0.1 ::ffff:8.8.8.8 64:ff9b::808:808 \
+            2606:4700::1111 2001:4860::1";
+        for address in public.split_whitespace() {
+            assert!(allows("", None, address), "{address}");
+        }
+    }
+
+    #[test]
+    fn the_list_allows_networks_and_names() {
+        let list = "10.0.0.0/16, ::1, Mail.corp, *.svc.cluster.local";
+        for (name, address, expected) in [
+            (None, "10.0.9.9", true),
+            (None, "::ffff:10.0.9.9", true),
+            (None, "10.1.0.1", false),
+            (None, "::1", true),
+            (None, "127.0.0.1", false),
+            (Some("mail.CORP."), "192.168.0.1", true),
+            (Some("gmail.corp"), "192.168.0.1", false),
+            (Some("a.b.svc.cluster.local"), "192.168.0.1", true),
+            (Some("evilsvc.cluster.local"), "192.168.0.1", false),
+            (
+                Some("a.svc.cluster.local.example.com"),
+                "192.168.0.1",
+                false,
+            ),
+        ] {
+            assert_eq!(allows(list, name, address), expected, "{name:?} {address}");
+        }
+    }
+
+    #[test]
+    fn malformed_entries_are_refused() {
+        for entry in [
+            "*",
+            "*.",
+            "10.0.0.0/33",
+            "10.0.0",
+            "http://a",
+            "a:80",
+            "a b",
+            "a.*.b",
+        ] {
+            assert!(entry.parse::<Policy>().is_err(), "{entry}");
+        }
+        assert!("a,".repeat(MAX_ENTRIES + 1).parse::<Policy>().is_err());
+    }
+}

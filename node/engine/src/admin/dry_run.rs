@@ -1,0 +1,175 @@
+//! Evaluates the migrations that a bundle would run, one row at a time, and discards their writes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use flower_api::{
+    manifest::Manifest,
+    migrations::{DryRunPage, Migration, Position, Sample},
+    plain,
+};
+use serde_json::Value;
+
+use crate::{
+    CallError, Deadline, DeployError, Deployment, Isolate, Limits, Overlay, PatchBuilder, Space,
+    Stamp, View, ViewError,
+    data::{key::meta, record},
+    deploy::{self, migrations, walk},
+    problem,
+};
+
+/// A page ends after this many rows, or once it has used the gas or the reads of one call.
+const ROWS: usize = 1_000;
+/// Changed rows, and failed rows, that a page shows.
+const SAMPLES: u64 = 3;
+
+/// A dry run of a bundle over one state.
+pub struct DryRun<'a> {
+    /// The state.
+    pub view: Arc<dyn View>,
+    /// The bundle.
+    pub source: &'a str,
+    /// Its manifest.
+    pub manifest: Manifest,
+    /// The limits for one row.
+    pub limits: &'a Limits,
+    /// The stamp of the deployment. Its revision must be later than the state's.
+    pub stamp: Stamp,
+    /// Seeds `crypto`.
+    pub entropy: [u8; 32],
+}
+
+impl DryRun<'_> {
+    /// Evaluates the rows from a position on.
+    ///
+    /// # Errors
+    /// If the bundle cannot be deployed, or the state cannot be read.
+    pub fn page(
+        &self,
+        from: Option<Position>,
+        deadline: &Deadline,
+    ) -> Result<DryRunPage, CallError> {
+        let pending = self.pending()?;
+        let at = from.as_ref().map_or(Some(0), |from| {
+            pending.iter().position(|(one, _)| one.name == from.name)
+        });
+        let Some((at, (migration, start))) = at.and_then(|at| Some((at, pending.get(at)?))) else {
+            return Ok(DryRunPage::default());
+        };
+        let mut after = from
+            .map(|from| from.after)
+            .unwrap_or_default()
+            .max(start.clone());
+        let (view, deployment) = self.deployed()?;
+        let first = record::row_key(&migration.table, &after);
+        let rows = walk::rows(&*view, &migration.table, &first, ROWS)?;
+        let name = migration.name.clone();
+        let mut page = DryRunPage {
+            name: Some(name.clone()),
+            ..DryRunPage::default()
+        };
+        let (mut isolate, mut gas, mut reads) = (self.load(&deployment)?, 0, 0);
+        for row in &rows.found {
+            let written =
+                isolate.try_migration((&name, &after), view.clone(), self.stamp, deadline);
+            after = record::id_of_row_key(&row.0).unwrap_or_default().to_owned();
+            note(&mut page, row, written)?;
+            (gas, reads) = (gas + isolate.gas(), reads + isolate.rows_read());
+            if isolate.must_recycle() || gas > self.limits.gas / 4 || reads > self.limits.rows_read
+            {
+                break;
+            }
+        }
+        page.next = match rows.end && page.rows == rows.found.len() as u64 {
+            true => (pending.get(at + 1)).map(|(next, _)| Position {
+                name: next.name.clone(),
+                after: String::new(),
+            }),
+            false => Some(Position { name, after }),
+        };
+        Ok(page)
+    }
+
+    /// The migrations that would run, each with the last row that it has already migrated.
+    fn pending(&self) -> Result<Vec<(&Migration, String)>, ViewError> {
+        let active = deploy::current(&*self.view)?;
+        let known = active
+            .as_ref()
+            .map_or(&[][..], |active| &active.manifest.migrations);
+        let mut pending = Vec::new();
+        for migration in &self.manifest.migrations {
+            let after = match migrations::read(&*self.view, &migration.name)? {
+                Some(progress) => progress.until.map(|_| progress.after),
+                None => known
+                    .iter()
+                    .all(|one| one.name != migration.name)
+                    .then(String::new),
+            };
+            pending.extend(after.map(|after| (migration, after)));
+        }
+        Ok(pending)
+    }
+
+    /// The state with the bundle stored. Its new indexes are empty.
+    fn deployed(&self) -> Result<(Arc<dyn View>, Arc<Deployment>), CallError> {
+        let (manifest, revision) = (self.manifest.clone(), self.stamp.revision);
+        let planned =
+            match deploy::plan_deployment(&*self.view, self.source, manifest, None, revision) {
+                Ok(planned) => planned,
+                Err(DeployError::Storage(error)) => return Err(error.into()),
+                Err(refused) => {
+                    return Err(CallError::Refused(problem::invalid_args(
+                        refused.to_string(),
+                    )));
+                }
+            };
+        let mut patch = PatchBuilder::from(&planned.patch);
+        patch.delete(Space::Meta, meta::BUILD);
+        let view = Arc::new(Overlay::new(
+            self.view.clone(),
+            vec![Arc::new(patch.seal())],
+        ));
+        let missing = || ViewError(format!("the bundle {} is missing", planned.hash));
+        let deployment = deploy::load(&*view, &planned.hash)?.ok_or_else(missing)?;
+        Ok((view, deployment))
+    }
+
+    fn load(&self, deployment: &Arc<Deployment>) -> Result<Isolate, CallError> {
+        let refused =
+            |why: crate::BundleError| CallError::Refused(problem::invalid_args(why.to_string()));
+        let mut isolate = Isolate::new(deployment.clone(), self.limits).map_err(refused)?;
+        isolate.seed_crypto(self.entropy);
+        Ok(isolate)
+    }
+}
+
+fn note(
+    page: &mut DryRunPage,
+    (key, stored): &(Bytes, Bytes),
+    written: Result<PatchBuilder, CallError>,
+) -> Result<(), ViewError> {
+    let parse = |value: &Bytes| -> Option<Value> { plain::value(record::body(value)?).ok() };
+    page.rows += 1;
+    let (count, after, error) = match written {
+        Ok(patch) if patch.is_empty() => return Ok(()),
+        Ok(patch) => {
+            let after = patch.get(Space::Data, key).unwrap_or(Some(stored));
+            (&mut page.changed, after.and_then(parse), None)
+        }
+        Err(CallError::Storage(error)) => return Err(error),
+        Err(CallError::Refused(problem) | CallError::Fault(problem)) => {
+            (&mut page.failed, None, Some(problem.detail))
+        }
+    };
+    *count += 1;
+    if *count <= SAMPLES {
+        let id = record::id_of_row_key(key).unwrap_or_default().to_owned();
+        page.samples.push(Sample {
+            id,
+            before: parse(stored),
+            after,
+            error,
+        });
+    }
+    Ok(())
+}

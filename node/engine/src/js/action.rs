@@ -1,0 +1,252 @@
+//! The state of a running action, which is the list of events that it has received.
+//!
+//! JavaScript is deterministic here, so those events rebuild an action's heap. A waiting action
+//! therefore needs none: its isolate may serve other actions, and replays the events afterwards.
+
+use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
+
+use flower_api::{
+    access::Caller,
+    logs::Line,
+    manifest::{Function, Manifest},
+    wire::{Problem, code},
+};
+use serde_json::{Value, json};
+use url::form_urlencoded;
+
+use super::calls;
+use crate::{CallError, Limits};
+
+/// The size limit of a variable or a secret.
+pub const MAX_VALUE_BYTES: usize = 16 << 10;
+
+/// The inputs of an action.
+pub struct Start<'a> {
+    /// The action or endpoint.
+    pub name: &'a str,
+    /// Its partition.
+    pub partition: &'a str,
+    /// Its caller.
+    pub caller: &'a Caller,
+    /// JSON of an action's arguments, or of an endpoint's request.
+    pub input: &'a str,
+    /// Whether the input is a request.
+    pub endpoint: bool,
+    /// The values of the declared variables and secrets.
+    pub variables: BTreeMap<String, String>,
+    /// The id and attempt of its job, if it was scheduled.
+    pub job: Option<(&'a str, u64)>,
+    /// The current time, in milliseconds since 1970.
+    pub now_ms: u64,
+    /// Seeds its random numbers.
+    pub entropy: [u8; 32],
+}
+
+/// An action between its steps.
+pub struct Run {
+    pub(super) name: String,
+    pub(super) signature: Function,
+    pub(super) endpoint: bool,
+    pub(super) entropy: [u8; 32],
+    /// Each with its time. The first starts the action.
+    pub(super) events: Vec<(u64, String)>,
+    /// The number of events that it has handled.
+    pub(super) delivered: usize,
+    /// A hash of the effects so far, which a replay must reproduce.
+    pub(super) effects: u64,
+    /// The number of console lines that have been emitted.
+    pub(super) lines: usize,
+    redactor: Redactor,
+}
+
+/// What an action did after an event.
+#[derive(Debug, Default)]
+pub struct Step {
+    /// Its new requests to the node. Each is an object with an `id` and an `op`.
+    pub requests: Vec<Value>,
+    /// The ids of requests that it no longer waits for.
+    pub cancelled: Vec<u64>,
+    /// Its new console output.
+    pub console: Vec<Line>,
+    /// The JSON of its result, once it has ended.
+    pub outcome: Option<Result<String, Failed>>,
+}
+
+/// The failure of an action.
+#[derive(Debug, Clone)]
+pub struct Failed {
+    /// The error for its caller.
+    pub problem: Box<Problem>,
+    /// The exception, if there was one. Clients must not see it.
+    pub thrown: Option<String>,
+}
+
+impl From<Box<Problem>> for Failed {
+    fn from(problem: Box<Problem>) -> Self {
+        Self {
+            problem,
+            thrown: None,
+        }
+    }
+}
+
+impl From<CallError> for Failed {
+    fn from(error: CallError) -> Self {
+        Self::from(Box::new(match error {
+            CallError::Refused(problem) | CallError::Fault(problem) => problem,
+            CallError::Storage(error) => crate::problem::internal(error.to_string()),
+        }))
+    }
+}
+
+/// Replaces secrets in text: as they are, and as they appear in JSON or in a URL.
+#[derive(Clone)]
+pub struct Redactor(Arc<[String]>);
+
+impl Redactor {
+    fn new<'a>(secrets: impl Iterator<Item = &'a String>) -> Self {
+        let forms = |secret: &str| {
+            let quoted = json!(secret).to_string();
+            let encoded: String = form_urlencoded::byte_serialize(secret.as_bytes()).collect();
+            let spaced = encoded.replace('+', "%20");
+            [
+                secret.to_owned(),
+                quoted[1..quoted.len() - 1].to_owned(),
+                encoded,
+                spaced,
+            ]
+        };
+        let mut all: Vec<_> = secrets.flat_map(|secret| forms(secret.trim())).collect();
+        all.retain(|form| !form.is_empty());
+        // One secret may contain another.
+        all.sort_by(|a, b| (b.len(), b).cmp(&(a.len(), a)));
+        all.dedup();
+        Self(all.into())
+    }
+
+    /// The text without any secret.
+    pub fn apply<'a>(&self, text: &'a str) -> Cow<'a, str> {
+        self.0
+            .iter()
+            .fold(text.into(), |text, secret| match text.contains(secret) {
+                true => text.replace(secret, "[secret]").into(),
+                false => text,
+            })
+    }
+
+    /// Applies to the strings and the keys within a JSON text.
+    pub(super) fn apply_to_json(&self, text: &str) -> String {
+        fn walk(redactor: &Redactor, value: Value) -> Value {
+            let member = |(key, value): (String, Value)| {
+                (redactor.apply(&key).into_owned(), walk(redactor, value))
+            };
+            match value {
+                Value::String(text) => redactor.apply(&text).into(),
+                Value::Array(items) => items.into_iter().map(|item| walk(redactor, item)).collect(),
+                Value::Object(fields) => Value::Object(fields.into_iter().map(member).collect()),
+                value => value,
+            }
+        }
+        match flower_api::plain::value(&crate::data::record::whole(text)) {
+            // The outer keys are the runtime's own.
+            Ok(Value::Object(fields)) => {
+                let fields = fields
+                    .into_iter()
+                    .map(|(key, value)| (key, walk(self, value)));
+                Value::Object(fields.collect()).to_string()
+            }
+            _ => self.apply(text).into_owned(),
+        }
+    }
+}
+
+impl Run {
+    /// Checks the caller and the arguments of an action.
+    ///
+    /// # Errors
+    /// `unknown-function`, `forbidden`, `unauthenticated`, `invalid-args` or `too-large`.
+    pub fn new(manifest: &Manifest, limits: &Limits, start: Start) -> Result<Self, Failed> {
+        let Start {
+            name,
+            caller,
+            endpoint,
+            ..
+        } = start;
+        let declared = manifest
+            .actions
+            .get(name)
+            .filter(|one| one.endpoint == endpoint);
+        let signature = declared.map(flower_api::actions::Action::signature);
+        if let Some(denial) = caller
+            .denial(name, signature.as_ref())
+            .filter(|_| !endpoint)
+        {
+            return Err(Box::new(denial).into());
+        }
+        let signature = signature.ok_or_else(|| unknown(manifest, name, endpoint))?;
+        let input = match endpoint {
+            true => start.input.into(),
+            false => calls::check_args(name, &signature, start.input, limits)?,
+        };
+        let caller = match caller {
+            Caller::User(claims) => claims,
+            Caller::Anonymous => "\"anonymous\"",
+            _ => "\"service\"",
+        };
+        let job = start
+            .job
+            .map(|(id, attempt)| json!({ "id": id, "attempt": attempt }));
+        let (variables, partition) = (&start.variables, start.partition);
+        let known =
+            json!({ "name": name, "partition": partition, "variables": variables, "job": job });
+        let event = format!(
+            "{{\"caller\":{caller},\"input\":{input},{}",
+            &known.to_string()[1..]
+        );
+        let is_secret = |name: &String| manifest.variables.get(name).is_some_and(|one| one.secret);
+        let secrets = variables.iter().filter(|(name, _)| is_secret(name));
+        Ok(Self {
+            name: name.to_owned(),
+            signature,
+            endpoint,
+            entropy: start.entropy,
+            events: vec![(start.now_ms, event)],
+            delivered: 0,
+            effects: 0,
+            lines: 0,
+            redactor: Redactor::new(secrets.map(|(_, value)| value)),
+        })
+    }
+
+    /// Adds the outcome of a request: a value, or an error with a `name` and a `message`. Returns
+    /// the number of bytes that this retains.
+    pub fn settle(&mut self, id: u64, outcome: Result<Value, Value>, now_ms: u64) -> usize {
+        let event = match outcome {
+            Ok(value) => json!({ "id": id, "value": value }),
+            Err(error) => json!({ "id": id, "error": error }),
+        };
+        let event = event.to_string();
+        let bytes = event.len();
+        self.events.push((now_ms, event));
+        bytes
+    }
+
+    /// Removes this action's secrets from text.
+    pub fn redactor(&self) -> &Redactor {
+        &self.redactor
+    }
+}
+
+fn unknown(manifest: &Manifest, name: &str, endpoint: bool) -> Box<Problem> {
+    let detail = match manifest.functions.contains_key(name) {
+        _ if endpoint => format!("no endpoint '{name:.64}' exists at this path"),
+        true => format!("'{name}' is a query or a mutation, not an action"),
+        false => format!("the application has no action '{name:.64}'"),
+    };
+    Box::new(Problem::new(
+        404,
+        code::UNKNOWN_FUNCTION,
+        "Unknown function",
+        detail,
+    ))
+}

@@ -1,0 +1,117 @@
+// Runs one action: builds its context, starts its handler and reports its outcome. The node
+// delivers one event at a time, and resets the heap before the next action.
+
+(/** @type {import("./tools").Tools} */ { actions }) => {
+  /** @typedef {import("./tools").Unchecked} Unchecked */
+
+  const KIND = Symbol.for("flower.kind");
+  const ENV = Symbol.for("flower.env");
+
+  /** @type {import("./tools").Bundle} */
+  let bundle;
+  /**
+   * A letter and JSON, as for a mutation, or "d" if the allow rule has denied the call.
+   * @type {string | undefined}
+   */
+  let outcome;
+
+  /** A query, mutation or partition request that failed with anything but a declared fault. */
+  class CallError extends Error {
+    /** @param {import("./tools").WireError} error */
+    constructor({ message, code, status }) {
+      super(message);
+      this.name = "CallError";
+      this.code = code;
+      this.status = status;
+    }
+  }
+
+  /** @type {(what: object) => Promise<Unchecked>} */
+  const ask = (what) =>
+    actions.request(what).catch((error) => {
+      const { code, message, data } = error;
+      throw code?.startsWith("fault:") ? bundle.fault(code.slice(6), { message, data }) : new CallError(error);
+    });
+
+  /** @type {(method: string, options: unknown, known: string[]) => Unchecked} */
+  function checked(method, options, known) {
+    if (typeof options === "object" && options !== null && Object.keys(options).every((key) => known.includes(key))) {
+      return options;
+    }
+    throw new TypeError(`the options of ctx.${method}() are { ${known.join(", ")} }`);
+  }
+
+  /** @type {(kind: string) => (declaration: Unchecked, args?: unknown, options?: unknown) => Promise<unknown>} */
+  const caller =
+    (kind) =>
+    async (declaration, args = {}, options = {}) => {
+      if (declaration?.[KIND] !== kind) throw new TypeError(`ctx.${kind}() takes a ${kind} itself, as in ctx.${kind}(save, args)`);
+      const given = checked(kind, options, kind === "query" ? ["partition"] : ["partition", "key"]);
+      for (const [option, value] of Object.entries(given)) {
+        if (typeof value !== "string") throw new TypeError(`ctx.${kind}(): ${option} must be a string, not ${typeof value}`);
+      }
+      const name = bundle.nameOf(declaration);
+      return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given }));
+    };
+
+  /** @type {(claims: Unchecked) => object} */
+  const user = (claims) => bundle.deepFreeze({ kind: "user", id: claims.sub, claims });
+
+  /** @param {Unchecked} start */
+  function context({ caller: who, partition, variables, job }) {
+    return Object.freeze({
+      [ENV]: Object.freeze(variables),
+      caller: typeof who === "string" ? bundle.deepFreeze({ kind: who, id: null, claims: {} }) : user(who),
+      partition,
+      job: bundle.deepFreeze(job),
+      query: caller("query"),
+      mutation: caller("mutation"),
+      /** @type {(name: string, options?: unknown) => Promise<boolean>} */
+      async createPartition(name, options = {}) {
+        if (typeof name !== "string") throw new TypeError("ctx.createPartition() takes the partition's name");
+        const { quota = {} } = checked("createPartition", options, ["quota"]);
+        checked("createPartition", quota, ["storedBytes", "callsPerSecond", "watches"]);
+        return ask({ op: "createPartition", name, quota });
+      },
+      /** @type {(request: Request, options?: unknown) => Promise<object | null>} */
+      async authenticate(request, options = {}) {
+        const anyPartition = checked("authenticate", options, ["anyPartition"]).anyPartition === true;
+        const claims = await ask({ op: "authenticate", header: request.headers.get("authorization") ?? "", anyPartition });
+        return claims === null ? null : user(JSON.parse(claims));
+      },
+    });
+  }
+
+  /** @param {Unchecked} start */
+  async function run(start) {
+    const { handler, allow, spec } = /** @type {Unchecked} */ (bundle.declared.get(start.name));
+    const ctx = context(start);
+    if (spec.endpoint) {
+      return `r${JSON.stringify(actions.responseToWire(await handler(ctx, actions.requestFrom(start.input))))}`;
+    }
+    const isDenied = typeof allow === "function" && typeof start.caller !== "string" && allow(ctx.caller, start.input) !== true;
+    return isDenied ? "d" : `r${bundle.encode(await handler(ctx, start.input), "invalid result")}`;
+  }
+
+  /** @param {unknown} error */
+  function fail(error) {
+    outcome ??= bundle.thrown(error);
+  }
+
+  actions.load = (loaded) => {
+    bundle = loaded;
+  };
+  actions.deliver = (text) => {
+    const event = JSON.parse(text);
+    if (event.name === undefined) return actions.settle(event.id, event.value, event.error);
+    actions.open(fail);
+    run(event).then((result) => {
+      outcome ??= result;
+    }, fail);
+  };
+  actions.effects = () => {
+    const wellFormed = (/** @type {string} */ _, /** @type {unknown} */ value) =>
+      typeof value === "string" ? value.toWellFormed() : value;
+    return JSON.stringify({ ...actions.take(), outcome }, wellFormed);
+  };
+};

@@ -1,0 +1,153 @@
+//! Runs the steps of actions. An isolate that has done so must not serve other calls.
+
+use flower_api::{Revision, access::forbidden};
+use serde::Deserialize;
+use serde_json::Value;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::Isolate;
+use crate::{
+    Deadline, Limits, Stamp,
+    js::{
+        action::{Failed, Run, Step},
+        calls::{self, Failure},
+        console,
+        engine::{self, Outcome},
+    },
+};
+
+#[derive(Deserialize)]
+struct Effects {
+    requests: Vec<Value>,
+    cancelled: Vec<u64>,
+    outcome: Option<String>,
+}
+
+impl Isolate {
+    /// Delivers an action's new events. Unless this isolate ran its previous step and nothing since,
+    /// `resumes` must be false, and the earlier events are replayed. All steps of an action share the
+    /// gas of one call.
+    pub fn act(&mut self, run: &mut Run, resumes: bool, deadline: &Deadline) -> Step {
+        let mut step = Step::default();
+        if let Err(failure) = self.advance(run, resumes, deadline, &mut step) {
+            step.outcome = Some(Err(self.failed(failure)));
+        }
+        self.spent |= self.meter.stopped().is_some() || self.engine.has_jobs();
+        for line in self.meter.console.borrow_mut().iter_mut().skip(run.lines) {
+            let mut line = flower_api::logs::Line {
+                level: std::mem::take(&mut line.level),
+                text: run
+                    .redactor()
+                    .apply(&std::mem::take(&mut line.text))
+                    .into_owned(),
+            };
+            console::emit(&mut line);
+            step.console.push(line);
+        }
+        run.lines += step.console.len();
+        step
+    }
+
+    fn advance(
+        &mut self,
+        run: &mut Run,
+        resumes: bool,
+        deadline: &Deadline,
+        step: &mut Step,
+    ) -> Result<(), Failure> {
+        if resumes {
+            self.meter.resume(deadline);
+        } else {
+            self.replay(run, deadline)?;
+        }
+        while run.delivered < run.events.len() && step.outcome.is_none() {
+            let json = self.deliver(run, run.delivered)?;
+            run.effects = xxh3_64_with_seed(json.as_bytes(), run.effects);
+            run.delivered += 1;
+            let effects: Effects = serde_json::from_str(&json)
+                .map_err(|why| calls::broken(&run.name, why.to_string()))?;
+            step.requests.extend(effects.requests);
+            step.cancelled.extend(effects.cancelled);
+            if let Some(outcome) = effects.outcome {
+                step.outcome = Some(Ok(self.conclude(run, outcome)?));
+            }
+        }
+        Ok(())
+    }
+
+    /// Brings a clean heap to the state after the delivered events.
+    fn replay(&mut self, run: &Run, deadline: &Deadline) -> Result<(), Failure> {
+        if self.meter.in_action.replace(true) && !self.engine.reset() {
+            return Err(calls::broken(&run.name, "the isolate cannot be reset"));
+        }
+        let limits = Limits {
+            wall_ms: self.limits.for_build().wall_ms,
+            ..self.limits
+        };
+        self.meter.begin(&limits, deadline);
+        self.engine.seed_crypto(run.entropy);
+        let mut effects = 0;
+        for event in 0..run.delivered {
+            effects = xxh3_64_with_seed(self.deliver(run, event)?.as_bytes(), effects);
+        }
+        match effects == run.effects {
+            true => Ok(()),
+            false => Err(calls::broken(
+                &run.name,
+                "the action did not repeat its steps when it was resumed",
+            )),
+        }
+    }
+
+    fn deliver(&mut self, run: &Run, number: usize) -> Result<String, Failure> {
+        let (now_ms, event) = &run.events[number];
+        // Hashed, so that `Math.random` reveals nothing of the key behind `crypto`.
+        let seed = <sha2::Sha256 as sha2::Digest>::digest(
+            [&run.entropy[..], &number.to_le_bytes()].concat(),
+        );
+        let stamp = Stamp {
+            now_ms: *now_ms,
+            revision: Revision(0),
+            seed: xxh3_64_with_seed(&seed, 0),
+        };
+        let effects = self.engine.deliver(event, stamp);
+        self.spent |= effects.is_err();
+        match self.meter.stopped() {
+            Some(stop) => Err(self.meter.refusal(stop).into()),
+            None => effects.map_err(|why| calls::broken(&run.name, run.redactor().apply(&why))),
+        }
+    }
+
+    fn conclude(&self, run: &Run, outcome: String) -> Result<String, Failure> {
+        let name = &run.name;
+        if outcome == "d" {
+            let why = format!(
+                "the allow rule of '{name}' did not return true for this user and these arguments"
+            );
+            return Err(crate::CallError::Refused(forbidden(why)).into());
+        }
+        let outcome = match engine::outcome(outcome) {
+            // The server limits the body of a response.
+            Outcome::Result(json) if run.endpoint => return Ok(json),
+            Outcome::Fault(json) => Outcome::Fault(run.redactor().apply_to_json(&json)),
+            Outcome::Error(json) => Outcome::Error(run.redactor().apply_to_json(&json)),
+            outcome => outcome,
+        };
+        calls::result(name, &run.signature, outcome, false, &self.limits).map_err(|failure| {
+            Failure {
+                log: failure
+                    .log
+                    .map(|text| run.redactor().apply(&text).into_owned()),
+                ..failure
+            }
+        })
+    }
+
+    fn failed(&self, failure: Failure) -> Failed {
+        let Failure { error, log } = self.locate(failure);
+        Failed {
+            thrown: log,
+            ..error.into()
+        }
+    }
+}

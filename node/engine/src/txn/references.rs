@@ -1,0 +1,186 @@
+//! The `onDelete` rules of id fields. A deletion finds all affected rows before it writes, so that
+//! a handler that catches a `restrict` error has changed nothing.
+
+use std::collections::BTreeSet;
+
+use flower_api::manifest::{FieldType, OnDelete, Table};
+use serde_json::Value;
+
+use super::transaction::{DbError, Result, Transaction, damaged};
+use crate::{
+    CallError, Deployment, Direction, Space,
+    data::{codec, range::KeyRange, record},
+    limits::setting,
+    problem,
+};
+
+/// A table and an id.
+type RowName<'a> = (&'a str, String);
+
+/// A row that refers to a deleted one.
+struct Reference<'a> {
+    row: RowName<'a>,
+    field: &'a str,
+    deleted: RowName<'a>,
+}
+
+/// The rows that a deletion also changes.
+#[derive(Default)]
+pub(super) struct Dependents<'a> {
+    cascaded: Vec<RowName<'a>>,
+    cleared: Vec<Reference<'a>>,
+}
+
+/// The table that a field refers to, directly or through the items of a list.
+pub(crate) fn target<'a>(table: &'a Table, field: &str) -> Option<&'a str> {
+    let ty = match table.field(field)?.required() {
+        FieldType::List { item, .. } => item,
+        ty => ty,
+    };
+    match ty {
+        FieldType::Id { table } => Some(table),
+        _ => None,
+    }
+}
+
+/// The name of an index that finds rows by a field.
+pub(crate) fn index_on<'a>(table: &'a Table, field: &str) -> Option<&'a str> {
+    let found = table.indexes.iter().find(|(_, index)| {
+        index.search.is_none() && index.on.first().is_some_and(|first| first == field)
+    });
+    found.map(|(name, _)| name.as_str())
+}
+
+impl Transaction {
+    /// The rows that deleting this one would delete or clear.
+    pub(super) fn dependents<'a>(
+        &mut self,
+        deployment: &'a Deployment,
+        table: &'a str,
+        id: &str,
+    ) -> Result<Dependents<'a>> {
+        let mut found = Dependents::default();
+        let tables = &deployment.manifest.tables;
+        if tables.values().all(|table| table.on_delete.is_empty()) {
+            return Ok(found);
+        }
+        let mut pending = vec![(table, id.to_owned())];
+        let (mut deleted, mut restricting) = (BTreeSet::from_iter(pending.clone()), Vec::new());
+        while let Some(parent) = pending.pop() {
+            for (reference, rule) in self.references(deployment, &parent)? {
+                match rule {
+                    OnDelete::Cascade if deleted.insert(reference.row.clone()) => {
+                        pending.push(reference.row.clone());
+                        found.cascaded.push(reference.row);
+                    }
+                    OnDelete::Cascade => {}
+                    OnDelete::Clear => found.cleared.push(reference),
+                    OnDelete::Restrict => restricting.push(reference),
+                }
+            }
+            self.check_cascade(table, deleted.len() + found.cleared.len())?;
+        }
+        if let Some(kept) = restricting.iter().find(|one| !deleted.contains(&one.row)) {
+            // End users see this message, so it names no row.
+            return Err(DbError::Referenced(format!(
+                "{table}.delete: {}.{} still refers to a row of {} that would be deleted; delete \
+                 or change those rows first",
+                kept.row.0, kept.field, kept.deleted.0
+            )));
+        }
+        found.cleared.retain(|one| !deleted.contains(&one.row));
+        Ok(found)
+    }
+
+    fn check_cascade(&self, table: &str, rows: usize) -> Result<()> {
+        let limit = self.limits.rows_written;
+        if self.cost.rows_written + rows as u64 <= limit {
+            return Ok(());
+        }
+        let mut over = problem::budget(&self.limits, "rows written", limit, setting::ROWS_WRITTEN);
+        if let CallError::Refused(problem) = &mut over {
+            problem.detail += &format!(
+                " while applying the onDelete rules for a row of {table}; nothing was deleted. \
+                 Delete the rows that refer to it in batches first"
+            );
+        }
+        Err(over.into())
+    }
+
+    /// The rows that refer to `parent` through a field with a rule.
+    fn references<'a>(
+        &mut self,
+        deployment: &'a Deployment,
+        parent: &RowName<'a>,
+    ) -> Result<Vec<(Reference<'a>, OnDelete)>> {
+        let mut found = Vec::new();
+        for (name, table) in &deployment.manifest.tables {
+            let rules = table.on_delete.iter();
+            for (field, rule) in rules.filter(|(field, _)| target(table, field) == Some(parent.0)) {
+                let index = index_on(table, field).ok_or_else(|| damaged(name, "?"))?;
+                let mut prefix = record::index_prefix(name, deployment.stored_index(name, index));
+                codec::push_text(&mut prefix, &parent.1);
+                let (range, most) = (KeyRange::of_prefix(&prefix), self.limits.rows_written + 1);
+                self.scan(
+                    Space::Index,
+                    &range,
+                    Direction::Forward,
+                    most,
+                    &mut |key, _| {
+                        let reference = |id: &str| Reference {
+                            row: (name, id.to_owned()),
+                            field,
+                            deleted: parent.clone(),
+                        };
+                        found.extend(record::id_of_index_key(key).map(|id| (reference(id), *rule)));
+                        true
+                    },
+                )?;
+                // A scan that stops at its limit has not seen every reference.
+                if found.len() as u64 >= most && *rule != OnDelete::Restrict {
+                    self.check_cascade(parent.0, found.len())?;
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// Deletes and clears the rows. A failure ends the call, because the deletion has begun.
+    pub(super) fn update_dependents(
+        &mut self,
+        deployment: &Deployment,
+        dependents: Dependents,
+    ) -> Result<()> {
+        self.write_dependents(deployment, dependents)
+            .map_err(|error| match error {
+                DbError::Wrong(why) | DbError::Duplicate(why) => {
+                    let why = format!("an onDelete rule cannot be applied: {why}");
+                    CallError::Refused(problem::internal(why)).into()
+                }
+                error => error,
+            })
+    }
+
+    fn write_dependents(&mut self, deployment: &Deployment, dependents: Dependents) -> Result<()> {
+        for (table, id) in dependents.cascaded {
+            let old = self.row(table, &id)?.ok_or_else(|| damaged(table, &id))?;
+            self.write(deployment, table, &id, Some(old), None)?;
+        }
+        for Reference {
+            row,
+            field,
+            deleted,
+        } in dependents.cleared
+        {
+            let (table, id) = row;
+            let old = self.row(table, &id)?.ok_or_else(|| damaged(table, &id))?;
+            let mut new = old.clone();
+            match new.get_mut(field) {
+                Some(Value::Array(items)) => items.retain(|item| *item != deleted.1),
+                _ => drop(new.shift_remove(field)),
+            }
+            self.write(deployment, table, &id, Some(old), Some(new))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,360 @@
+//! Searches a text index.
+//!
+//! One word of the search, the driver, supplies the candidates: its entries, best first, in blocks
+//! of [`BLOCK`]. Each block is ranked by the scores of all words. The ranking is therefore exact
+//! if any word is in at most that many rows, and a common word costs no more than one block.
+
+mod position;
+
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, HashMap},
+    ops::Bound,
+    sync::Arc,
+};
+
+use flower_api::plain;
+use serde_json::{Map, Value, json};
+
+use super::{
+    transaction::{DbError, Result, Transaction, damaged, declared},
+    versions::NOW,
+};
+use crate::{
+    CallError, Deployment, Direction, Space,
+    data::{
+        codec,
+        index::StoredIndex,
+        range::{self, KeyRange},
+        record::{self, Row},
+        text::{self, Word},
+        types,
+    },
+    problem,
+};
+use position::{Position, Rank};
+
+const BLOCK: u64 = 1_000;
+/// A page ends early, with a cursor, after the block that takes it past this many rows read.
+const PAGE_READS: u64 = 4_000;
+/// Entries that count as one row read.
+const ENTRIES_PER_ROW: u64 = 16;
+const MAX_WORDS: usize = 32;
+const MAX_TEXT_BYTES: usize = 1_024;
+/// The bytes of an entry after its term: the weight and the id.
+const TAIL_BYTES: usize = 9 + codec::ID_CHARS;
+
+/// A handler's request for a page of results.
+pub(crate) struct Request<'a> {
+    pub table: &'a str,
+    pub index: &'a str,
+    pub text: &'a str,
+    /// JSON of the equality conditions.
+    pub conditions: &'a str,
+    /// The cursor of the previous page; empty for the first.
+    pub cursor: &'a str,
+    /// A cursor at which the page ends, whatever its size; may be empty.
+    pub end: &'a str,
+    pub size: u64,
+}
+
+struct Query<'a> {
+    index: StoredIndex<'a>,
+    /// The key prefix of the entries that satisfy the conditions on indexed fields.
+    scope: Vec<u8>,
+    words: Vec<Word>,
+    /// The conditions on other fields.
+    conditions: Map<String, Value>,
+}
+
+/// An index entry.
+struct Posting {
+    /// Its key without the query's scope.
+    key: Vec<u8>,
+    score: u32,
+}
+
+impl Posting {
+    fn id(&self) -> &str {
+        record::id_of_index_key(&self.key).unwrap_or_default()
+    }
+}
+
+/// The scores of one word by row id, if all of its entries were read.
+type Scores = Option<HashMap<String, u32>>;
+
+impl<'a> Query<'a> {
+    fn new(deployment: &'a Deployment, request: &Request<'a>) -> Result<Self> {
+        let wrong =
+            |why| DbError::Wrong(format!("{}.{}.search: {why}", request.table, request.index));
+        let table = declared(deployment, request.table)?;
+        let physical = deployment.stored_index(request.table, request.index);
+        let index = (deployment.indexes(request.table, table))
+            .find(|index| index.physical == physical && index.declared.search.is_some())
+            .ok_or_else(|| wrong("the text index does not exist".to_owned()))?;
+        let mut conditions = plain::object(request.conditions).map_err(|e| wrong(e.to_string()))?;
+        for (field, value) in &mut conditions {
+            let unknown = || wrong(format!("the table has no field '{field:.64}'"));
+            let ty = table.field(field).ok_or_else(unknown)?;
+            range::push_checked(&mut Vec::new(), field, ty, value).map_err(wrong)?;
+            types::normalize(ty.required(), value);
+        }
+        let mut scope = record::index_prefix(request.table, physical);
+        for (field, ty) in (index.declared.on.iter()).filter_map(|on| Some((on, table.field(on)?)))
+        {
+            let missing = || wrong(format!("pass a value for '{field}', which the index is on"));
+            let value = conditions.remove(field).ok_or_else(missing)?;
+            range::push_checked(&mut scope, field, ty, &value).map_err(wrong)?;
+        }
+        let words = (request.text.len() <= MAX_TEXT_BYTES).then(|| text::words(request.text));
+        let Some(words) = words.filter(|words| words.len() <= MAX_WORDS) else {
+            let why = format!("a search has at most {MAX_WORDS} words and {MAX_TEXT_BYTES} bytes");
+            return Err(CallError::Refused(problem::invalid_args(why)).into());
+        };
+        Ok(Self {
+            index,
+            scope,
+            words,
+            conditions,
+        })
+    }
+
+    /// The start of the keys of a word's entries, without the scope.
+    fn prefix(&self, word: usize) -> Vec<u8> {
+        let (word, mut key) = (&self.words[word], Vec::new());
+        codec::push_text(&mut key, &word.text);
+        key.truncate(key.len() - if word.prefix { 2 } else { 0 });
+        key
+    }
+
+    /// The entries of a word after `start` and up to `end`. An empty bound is open.
+    fn range(&self, word: usize, start: &[u8], end: &[u8]) -> KeyRange {
+        let key = |suffix: &[u8]| [&self.scope, suffix].concat();
+        let mut range = KeyRange::of_prefix(&key(&self.prefix(word)));
+        if !start.is_empty() {
+            range.from = Bound::Excluded(key(start));
+        }
+        if !end.is_empty() {
+            range.to = Bound::Included(key(end));
+        }
+        range
+    }
+
+    /// The row's score, if it matches and `posting` is its first entry for the driver. A prefix can
+    /// match several terms of a row, and only the first counts.
+    fn score(&self, row: &Row, driver: usize, posting: &Posting) -> Option<u32> {
+        let index: StoredIndex = self.index;
+        let equal =
+            |a: &Value, b: &Value| a == b || a.as_f64().is_some_and(|a| Some(a) == b.as_f64());
+        let holds = |(field, wanted): (&String, &Value)| match index.value(row, field) {
+            Value::Array(items) => items.iter().any(|item| equal(item, wanted)),
+            value => equal(value, wanted),
+        };
+        self.conditions.iter().all(holds).then_some(())?;
+        let terms = index.terms(row, |term| self.words.iter().any(|word| word.matches(term)));
+        let first = |word: &Word| terms.iter().find(|(term, _)| word.matches(term));
+        let term = posting
+            .key
+            .get(1..posting.key.len().checked_sub(TAIL_BYTES + 2)?)?;
+        (first(&self.words[driver])?.0.as_bytes() == term).then_some(())?;
+        let score = |word| first(word).map(|(term, weight)| word.score(term.len(), *weight));
+        self.words.iter().map(score).sum()
+    }
+}
+
+/// The word with the fewest entries, or else the longest, which is likely to be the rarest.
+fn driver(words: &[Word], scores: &[Scores]) -> usize {
+    let rows = |word: &usize| scores[*word].as_ref().map_or(usize::MAX, HashMap::len);
+    let best = (0..words.len()).min_by_key(|word| (rows(word), words[*word].prefix));
+    best.unwrap_or(0)
+}
+
+impl Transaction {
+    /// A page of matching rows, best first, and the cursor of the next page if there may be one.
+    pub fn search(&mut self, request: &Request) -> Result<String> {
+        if self.graph.evaluating() {
+            return Err(DbError::Wrong("a derived value cannot search".into()));
+        }
+        let deployment = Arc::clone(&self.deployment);
+        let query = Query::new(&deployment, request)?;
+        let (mut rows, mut next) = (Vec::new(), None);
+        if !query.words.is_empty() {
+            next = self.fill_page(&query, request, &mut rows)?;
+        }
+        let cursor = json!(next.as_ref().map(Position::encode));
+        Ok(format!(
+            "{{\"rows\":[{}],\"cursor\":{cursor}}}",
+            rows.join(",")
+        ))
+    }
+
+    fn fill_page(
+        &mut self,
+        query: &Query,
+        request: &Request,
+        rows: &mut Vec<String>,
+    ) -> Result<Option<Position>> {
+        let prefix = |word| (word < query.words.len()).then(|| query.prefix(word));
+        let from = Position::decode(request.cursor, prefix)?;
+        let until = Position::decode(request.end, prefix)?;
+        let read_limit = self.cost.rows_read + PAGE_READS;
+        let scores = self.probe(query)?;
+        let chosen = until.as_ref().map(|until| until.driver);
+        let mut at = from.unwrap_or_else(|| {
+            Position::block(
+                chosen.unwrap_or_else(|| driver(&query.words, &scores)),
+                Vec::new(),
+            )
+        });
+        if chosen.is_some_and(|driver| driver != at.driver) {
+            return Err(DbError::BadCursor);
+        }
+        loop {
+            let ending = until.as_ref().filter(|until| at.start >= until.start);
+            let postings = self.block(query, &mut at, until.as_ref())?;
+            for (rank, posting) in self.rank(query, at.driver, postings, &scores)? {
+                if at.last.as_ref() >= Some(&rank) {
+                    continue;
+                }
+                match ending {
+                    Some(until) if until.last.as_ref() < Some(&rank) => break,
+                    _ if until.is_none() && rows.len() as u64 >= request.size => {
+                        return Ok(Some(at));
+                    }
+                    _ => {}
+                }
+                if let Some((_, row)) = self.verify(query, at.driver, &posting)? {
+                    rows.push(self.for_handler(request.table, posting.id(), row)?);
+                    at.last = Some(rank);
+                }
+            }
+            match at.end.take() {
+                Some(end) if ending.is_none() && !end.is_empty() => {
+                    at = Position::block(at.driver, end)
+                }
+                _ => return Ok(until),
+            }
+            if until.is_none() && self.cost.rows_read > read_limit {
+                return Ok(Some(at));
+            }
+        }
+    }
+
+    fn postings(
+        &mut self,
+        query: &Query,
+        word: usize,
+        range: &KeyRange,
+        most: u64,
+    ) -> Result<Vec<Posting>> {
+        let (mut keys, skip) = (Vec::new(), query.scope.len());
+        self.scan(
+            Space::Index,
+            range,
+            Direction::Forward,
+            most,
+            &mut |key, _| {
+                keys.push(key[skip..].to_vec());
+                true
+            },
+        )?;
+        let count = keys.len() as u64;
+        self.cost.rows_read -= count - count.div_ceil(ENTRIES_PER_ROW);
+        let parse = |key: Vec<u8>| {
+            let term_bytes = key.len().checked_sub(TAIL_BYTES + 3)?;
+            let weight = codec::pop(&key[key.len() - TAIL_BYTES..])?.0.as_i64()?;
+            let score = query.words[word].score(term_bytes, u32::try_from(-weight).ok()?);
+            Some(Posting { key, score })
+        };
+        let postings = keys.into_iter().map(parse).collect::<Option<_>>();
+        postings.ok_or_else(|| damaged(query.index.table, "?"))
+    }
+
+    /// Reads the entries of each word, unless they are many more than those of the rarest so far.
+    fn probe(&mut self, query: &Query) -> Result<Vec<Scores>> {
+        let (mut all, mut most) = (vec![None; query.words.len()], BLOCK);
+        for word in (0..all.len()).filter(|_| query.words.len() > 1) {
+            let postings = self.postings(query, word, &query.range(word, &[], &[]), most)?;
+            if (postings.len() as u64) < most {
+                most = most.min(ENTRIES_PER_ROW * postings.len() as u64);
+                let scores = postings
+                    .iter()
+                    .rev()
+                    .map(|one| (one.id().to_owned(), one.score));
+                all[word] = Some(scores.collect());
+            }
+        }
+        Ok(all)
+    }
+
+    /// Reads the block at a position, and fixes its end there if it is new.
+    fn block(
+        &mut self,
+        query: &Query,
+        at: &mut Position,
+        until: Option<&Position>,
+    ) -> Result<Vec<Posting>> {
+        let ending = until.filter(|until| at.start >= until.start);
+        if let Some(end) = at
+            .end
+            .as_ref()
+            .or(ending.and_then(|until| until.end.as_ref()))
+        {
+            let range = query.range(at.driver, &at.start, end);
+            at.end = Some(end.clone());
+            return self.postings(query, at.driver, &range, u64::MAX);
+        }
+        if ending.is_some() {
+            return Ok(Vec::new());
+        }
+        let limit = until.map_or(&[][..], |until| &until.start);
+        let range = query.range(at.driver, &at.start, limit);
+        let postings = self.postings(query, at.driver, &range, BLOCK)?;
+        let last = postings.get(BLOCK as usize - 1).map(|last| &last.key[..]);
+        at.end = Some(last.unwrap_or(limit).to_vec());
+        Ok(postings)
+    }
+
+    /// Orders the candidates that may match. It reads a row only if a word's score is unknown.
+    fn rank(
+        &mut self,
+        query: &Query,
+        driver: usize,
+        postings: Vec<Posting>,
+        scores: &[Scores],
+    ) -> Result<BTreeMap<Rank, Posting>> {
+        let others = || (0..scores.len()).filter(|word| *word != driver);
+        let complete = others().all(|word| scores[word].is_some());
+        let mut ranked = Vec::new();
+        for posting in postings {
+            let known = others().filter_map(|word| scores[word].as_ref());
+            let known: Option<u32> = known.map(|scores| scores.get(posting.id())).sum();
+            let score = match known {
+                Some(_) if !complete => self
+                    .verify(query, driver, &posting)?
+                    .map(|(score, _)| score),
+                known => known.map(|known| known + posting.score),
+            };
+            ranked.extend(score.map(|score| ((Reverse(score), posting.key.clone()), posting)));
+        }
+        Ok(BTreeMap::from_iter(ranked))
+    }
+
+    /// The score and stored body of a candidate that is a result.
+    fn verify(
+        &mut self,
+        query: &Query,
+        driver: usize,
+        posting: &Posting,
+    ) -> Result<Option<(u32, String)>> {
+        let (table, id) = (query.index.table, posting.id());
+        // A newer version of Unicode can leave an entry behind when its row is deleted.
+        let Some(body) = self.row_body(NOW, table, id)? else {
+            return Ok(None);
+        };
+        let row = plain::object(&body).map_err(|_| damaged(table, id))?;
+        Ok(query
+            .score(&row, driver, posting)
+            .map(|score| (score, body)))
+    }
+}

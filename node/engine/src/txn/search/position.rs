@@ -1,0 +1,57 @@
+//! The cursor of a search. It records the bounds of its block, so that later writes cannot move a
+//! row that it has passed into a later page.
+
+use std::cmp::Reverse;
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use serde::{Deserialize, Serialize};
+
+use crate::txn::transaction::{DbError, Result};
+
+/// The order of results within a block: by score, and then by the key of the driver's entry.
+pub(super) type Rank = (Reverse<u32>, Vec<u8>);
+
+#[derive(Serialize, Deserialize)]
+pub(super) struct Position {
+    /// The word whose entries are the candidates.
+    pub driver: usize,
+    /// The key after which the block starts; empty for the first block.
+    pub start: Vec<u8>,
+    /// The block's last key, once it has been read; empty for the last block.
+    pub end: Option<Vec<u8>>,
+    /// The last result from this block.
+    pub last: Option<Rank>,
+}
+
+impl Position {
+    /// The start of a block.
+    pub fn block(driver: usize, start: Vec<u8>) -> Self {
+        Self {
+            driver,
+            start,
+            end: None,
+            last: None,
+        }
+    }
+
+    pub fn encode(&self) -> String {
+        URL_SAFE_NO_PAD.encode(postcard::to_stdvec(self).unwrap_or_default())
+    }
+
+    /// Parses a client's cursor; `None` if it is empty. `prefix` gives the start of a word's keys.
+    pub fn decode(text: &str, prefix: impl Fn(usize) -> Option<Vec<u8>>) -> Result<Option<Self>> {
+        let parse = || {
+            let position: Self = postcard::from_bytes(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
+            let prefix = prefix(position.driver)?;
+            let last = position.last.as_ref().map(|(_, key)| key);
+            let keys = [Some(&position.start), position.end.as_ref(), last];
+            let valid =
+                (keys.into_iter().flatten()).all(|key| key.is_empty() || key.starts_with(&prefix));
+            valid.then_some(position)
+        };
+        match text.is_empty() {
+            true => Ok(None),
+            false => parse().map(Some).ok_or(DbError::BadCursor),
+        }
+    }
+}

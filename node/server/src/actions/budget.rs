@@ -1,0 +1,136 @@
+//! Limits the number of running actions, and the memory of their requests and responses.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use flower_api::wire::{Problem, code};
+use flower_engine::partition::Partition;
+use parking_lot::Mutex;
+use prometheus::IntGauge;
+
+#[derive(Default)]
+struct Usage {
+    running: usize,
+    scheduled: usize,
+    by_partition: BTreeMap<Partition, usize>,
+    bytes: usize,
+}
+
+pub(super) struct Budget {
+    limit: usize,
+    usage: Arc<Mutex<Usage>>,
+    gauge: IntGauge,
+}
+
+/// The right to run one action.
+pub(crate) struct Slot {
+    usage: Arc<Mutex<Usage>>,
+    gauge: IntGauge,
+    partition: Partition,
+    scheduled: bool,
+}
+
+/// Memory that an action holds.
+pub(super) struct Reservation(Arc<Mutex<Usage>>, usize);
+
+fn overloaded(detail: String) -> Problem {
+    Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable()
+}
+
+impl Budget {
+    pub fn new(limit: usize, gauge: IntGauge) -> Self {
+        Self {
+            limit,
+            usage: Arc::default(),
+            gauge,
+        }
+    }
+
+    /// The number of scheduled actions that may still start. They leave half of the slots to clients.
+    pub fn room_for_scheduled(&self) -> usize {
+        let usage = self.usage.lock();
+        (self.limit / 2 - usage.scheduled).min(self.limit - usage.running)
+    }
+
+    /// A named partition leaves half of the slots to the others.
+    pub fn slot(&self, partition: &Partition, scheduled: bool) -> Result<Slot, Box<Problem>> {
+        let mut usage = self.usage.lock();
+        let (own, half) = (
+            usage.by_partition.get(partition).copied().unwrap_or(0),
+            self.limit / 2,
+        );
+        if usage.running >= self.limit
+            || scheduled && usage.scheduled >= half
+            || own >= half && !partition.is_root()
+        {
+            let detail = format!(
+                "too many actions are running, {own} of them in this partition; retry shortly"
+            );
+            return Err(Box::new(overloaded(detail).setting("FLOWER_LIMIT_ACTIONS")));
+        }
+        usage.running += 1;
+        usage.scheduled += usize::from(scheduled);
+        usage.by_partition.insert(partition.clone(), own + 1);
+        self.gauge.inc();
+        Ok(Slot {
+            usage: self.usage.clone(),
+            gauge: self.gauge.clone(),
+            partition: partition.clone(),
+            scheduled,
+        })
+    }
+
+    /// Reserves memory within `limit` bytes. Large bodies leave an eighth of it to small ones.
+    pub fn reserve(&self, bytes: usize, limit: usize) -> Result<Reservation, Box<Problem>> {
+        let mut usage = self.usage.lock();
+        if usage.bytes + bytes > if bytes < 4_096 { limit } else { limit / 8 * 7 } {
+            return Err(Box::new(overloaded(format!(
+                "running actions hold all of the {limit} bytes for their inputs and responses; \
+                 let each receive less, or raise the node's memory limit"
+            ))));
+        }
+        usage.bytes += bytes;
+        Ok(Reservation(self.usage.clone(), bytes))
+    }
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        let mut usage = self.usage.lock();
+        usage.running -= 1;
+        usage.scheduled -= usize::from(self.scheduled);
+        if let Some(own) = usage
+            .by_partition
+            .remove(&self.partition)
+            .filter(|own| *own > 1)
+        {
+            usage.by_partition.insert(self.partition.clone(), own - 1);
+        }
+        self.gauge.dec();
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.0.lock().bytes -= self.1;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_tenant_nor_the_scheduler_takes_every_slot() {
+        let budget = Budget::new(4, IntGauge::new("running", "help").unwrap());
+        let [busy, quiet] = ["busy", "quiet"].map(|name| Partition::new(name).unwrap());
+        let held = [
+            budget.slot(&busy, true).unwrap(),
+            budget.slot(&busy, true).unwrap(),
+        ];
+        assert!(budget.slot(&busy, false).is_err() && budget.slot(&quiet, true).is_err());
+        assert_eq!(budget.room_for_scheduled(), 0);
+        let _other = budget.slot(&quiet, false).unwrap();
+        drop(held);
+        assert_eq!((budget.room_for_scheduled(), budget.gauge.get()), (2, 1));
+    }
+}

@@ -1,0 +1,320 @@
+//! Carries out the requests of one action.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use flower_api::{
+    access::forbidden,
+    actions::Action,
+    partitions::{Create, Quota, SetQuota},
+    wire::Problem,
+};
+use flower_engine::js::action::{Failed, Redactor};
+use futures::{
+    StreamExt,
+    future::{AbortHandle, Abortable},
+    stream::FuturesUnordered,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::Semaphore;
+
+use super::{Actions, Invocation, broken, calls, crypto, fetch};
+use crate::env::{Fut, Mono};
+
+/// Requests of one action, including timers.
+const MAX_REQUESTS: usize = 1_000;
+/// Fetches that one action has in flight, and likewise its calls. Further ones wait their turn.
+const CONCURRENCY: usize = 16;
+/// The time limit for creating a partition.
+const CREATE_LIMIT: Duration = Duration::from_secs(30);
+
+#[derive(Deserialize)]
+#[serde(tag = "op", rename_all = "camelCase", rename_all_fields = "camelCase")]
+enum Request {
+    Sleep { ms: u64 },
+    Query(calls::Call),
+    Mutation(calls::Call),
+    Fetch(fetch::Request),
+    Crypto(crypto::Operation),
+    CreatePartition { name: String, quota: Quota },
+    Authenticate { header: String, any_partition: bool },
+}
+
+/// A value for the action, or the object from which it builds an exception.
+pub(super) type Outcome = Result<Value, Value>;
+
+/// The exception for a problem.
+pub(super) fn exception(problem: &Problem) -> Value {
+    json!({ "message": problem.detail, "code": problem.code, "status": problem.status, "data": problem.data })
+}
+
+/// What the requests of one action share.
+pub(super) struct Context {
+    pub actions: Arc<Actions>,
+    pub call: Arc<Invocation>,
+    pub redactor: Redactor,
+    manages_partitions: bool,
+    deadline: Mono,
+    fetches: Semaphore,
+    calls: Semaphore,
+}
+
+impl Context {
+    pub fn new(
+        actions: &Arc<Actions>,
+        call: &Arc<Invocation>,
+        declared: &Action,
+        redactor: &Redactor,
+        deadline: Mono,
+    ) -> Self {
+        Self {
+            actions: actions.clone(),
+            call: call.clone(),
+            redactor: redactor.clone(),
+            manages_partitions: declared.manages_partitions,
+            deadline,
+            fetches: Semaphore::new(CONCURRENCY),
+            calls: Semaphore::new(CONCURRENCY),
+        }
+    }
+
+    /// Fails unless the action may reach beyond its own partition.
+    pub fn check_grant(&self) -> Result<(), Box<Problem>> {
+        let why = || {
+            format!(
+                "{} must declare managesPartitions: true to create or call other partitions",
+                self.call.name
+            )
+        };
+        self.manages_partitions
+            .then_some(())
+            .ok_or_else(|| Box::new(forbidden(why())))
+    }
+
+    async fn perform(self: Arc<Self>, request: Request) -> Outcome {
+        let (actions, call) = (&self.actions, &self.call);
+        let result = match request {
+            Request::Sleep { ms } => {
+                actions
+                    .node
+                    .group
+                    .env
+                    .sleep(Duration::from_millis(ms))
+                    .await;
+                Ok(Value::Null)
+            }
+            Request::Query(query) => {
+                let _turn = self.calls.acquire().await;
+                calls::query(&self, query).await.map(Value::from)
+            }
+            Request::Mutation(mutation) => {
+                let _turn = self.calls.acquire().await;
+                calls::mutation(&self, mutation).await.map(Value::from)
+            }
+            Request::Fetch(request) => {
+                let _turn = self.fetches.acquire().await;
+                return fetch::fetch(&self, request).await;
+            }
+            Request::Crypto(operation) => {
+                let computed = actions
+                    .on_worker(call, self.deadline, move |_, _| operation.run())
+                    .await;
+                return computed.unwrap_or_else(|problem| Err(exception(&problem)));
+            }
+            Request::CreatePartition { name, quota } => {
+                self.create(name, quota).await.map(Value::from)
+            }
+            Request::Authenticate {
+                header,
+                any_partition,
+            } => {
+                let partition = (!any_partition).then(|| call.partition.clone());
+                actions
+                    .gateway
+                    .user(header, partition)
+                    .await
+                    .map(|claims| json!(claims))
+            }
+        };
+        result.map_err(|problem| exception(&problem))
+    }
+
+    /// Returns whether the partition is new. One that exists keeps its quota.
+    async fn create(&self, name: String, quota: Quota) -> Result<bool, Box<Problem>> {
+        self.check_grant()?;
+        let node = &self.actions.node;
+        let (placements, deadline) = (node.cluster.placements(), node.group.now() + CREATE_LIMIT);
+        let create = Create {
+            name: name.clone(),
+            group: None,
+            for_import: false,
+        };
+        let created = placements.create(create, deadline).await?.changed;
+        if created && !quota.is_unlimited() {
+            placements
+                .set_quota(SetQuota::new(&name, quota), deadline)
+                .await?;
+        }
+        Ok(created)
+    }
+}
+
+/// A request that the action waits for.
+struct Awaited {
+    abort: AbortHandle,
+    /// Describes it in errors, unless it has no effects.
+    what: Option<String>,
+    /// Whether it writes to the database, so that abandoning it is a mistake.
+    writes: bool,
+}
+
+/// The unfinished requests of an action. Dropping this cancels them.
+pub(super) struct Pending {
+    context: Arc<Context>,
+    running: FuturesUnordered<Abortable<Fut<'static, (u64, Outcome)>>>,
+    awaited: BTreeMap<u64, Awaited>,
+    /// The mutations that it has called with a lasting idempotency key.
+    keys: BTreeSet<String>,
+    count: usize,
+}
+
+impl Pending {
+    pub fn new(context: Context) -> Self {
+        Self {
+            context: Arc::new(context),
+            running: FuturesUnordered::new(),
+            awaited: BTreeMap::new(),
+            keys: BTreeSet::new(),
+            count: 0,
+        }
+    }
+
+    /// Starts new requests and cancels others.
+    pub fn update(&mut self, requests: Vec<Value>, cancelled: &[u64]) -> Result<(), Failed> {
+        self.count += requests.len();
+        if self.count > MAX_REQUESTS {
+            return Err(self.broken(format!(
+                "it made more than {MAX_REQUESTS} calls, fetches, timers and crypto operations; split the work into scheduled actions"
+            )));
+        }
+        for request in requests {
+            self.start(request)?;
+        }
+        let cancelled = cancelled.iter().filter_map(|id| self.awaited.remove(id));
+        cancelled.for_each(|request| request.abort.abort());
+        Ok(())
+    }
+
+    fn start(&mut self, request: Value) -> Result<(), Failed> {
+        let id = request["id"].as_u64().unwrap_or_default();
+        let bytes = [
+            &request["args"],
+            &request["data"],
+            &request["body"]["text"],
+            &request["body"]["base64"],
+        ];
+        let bytes = bytes
+            .iter()
+            .filter_map(|text| text.as_str())
+            .map(str::len)
+            .sum();
+        let memory = self.context.actions.reserve(bytes)?;
+        let request: Request = serde_json::from_value(request)
+            .map_err(|why| self.broken(format!("it passed an invalid option: {why}")))?;
+        let (what, writes) = match &request {
+            Request::Mutation(call) => {
+                self.check_key(call)?;
+                (Some(format!("mutation {}", call.name)), true)
+            }
+            Request::CreatePartition { .. } => (Some("createPartition".to_owned()), true),
+            Request::Query(call) => (Some(format!("query {}", call.name)), false),
+            Request::Fetch(_) => (Some("a fetch".to_owned()), false),
+            _ => (None, false),
+        };
+        let (context, (abort, registration)) = (self.context.clone(), AbortHandle::new_pair());
+        let task = async move {
+            let _held = memory;
+            (id, context.perform(request).await)
+        };
+        self.running
+            .push(Abortable::new(Box::pin(task), registration));
+        self.awaited.insert(
+            id,
+            Awaited {
+                abort,
+                what,
+                writes,
+            },
+        );
+        Ok(())
+    }
+
+    /// A retry recognizes a mutation by its name and key, so two calls must differ in those.
+    fn check_key(&mut self, mutation: &calls::Call) -> Result<(), Failed> {
+        let key = mutation
+            .lasting_key(&self.context.call)
+            .filter(|_| mutation.key.is_none());
+        match key.is_some_and(|key| !self.keys.insert(key)) {
+            false => Ok(()),
+            true => Err(self.broken(format!(
+                "it called {0} twice. In a scheduled action, give each call a key that is the same \
+                 in every attempt: ctx.mutation({0}, args, {{ key: item.id }})",
+                mutation.name
+            ))),
+        }
+    }
+
+    /// The next request to finish; `None` if there is none.
+    pub async fn next(&mut self) -> Option<(u64, Outcome)> {
+        loop {
+            if let Ok((id, outcome)) = self.running.next().await? {
+                self.awaited.remove(&id);
+                return Some((id, outcome));
+            }
+        }
+    }
+
+    /// Fails if the action has returned without waiting for a write.
+    pub fn check_finished(&self) -> Result<(), Failed> {
+        let mut effects = self
+            .awaited
+            .values()
+            .filter_map(|one| Some((one.what.as_ref()?, one.writes)));
+        match effects.clone().find(|(_, writes)| *writes) {
+            Some((what, _)) => {
+                Err(self.broken(format!("it returned before {what} finished; await it")))
+            }
+            None => {
+                if let Some((what, _)) = effects.next() {
+                    let call = &self.context.call;
+                    let _span = call.scope.clone().run(flower_engine::LogScope::enter);
+                    tracing::warn!(target: "app", function = call.name, "it returned before {what} finished, which was cancelled");
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Describes the oldest unfinished request.
+    pub fn awaited(&self) -> Option<String> {
+        self.awaited
+            .values()
+            .find_map(|request| request.what.clone())
+    }
+
+    /// Whether the action may have had effects.
+    pub fn has_started(&self) -> bool {
+        self.count > 0
+    }
+
+    fn broken(&self, why: String) -> Failed {
+        broken(
+            &self.context.call.name,
+            self.context.redactor.apply(&why).into_owned(),
+        )
+    }
+}

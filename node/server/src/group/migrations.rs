@@ -1,0 +1,66 @@
+//! The progress and the dry runs of a partition's migrations.
+
+use flower_api::{
+    Revision,
+    migrations::{DryRun, DryRunPage, Status},
+    wire::{Problem, ReadClass},
+};
+use flower_engine::{CallError, Deadline, Stamp, admin::dry_run, deploy, jobs::migration};
+
+use super::Tenant;
+use crate::{
+    env::Mono,
+    partition::{
+        read::shared::evaluation::{read_stamp, unreadable},
+        write::prepare::bad_bundle,
+    },
+    workers::Isolates,
+};
+
+impl Tenant<'_> {
+    pub(crate) async fn migrations(&self, deadline: Mono) -> Result<Vec<Status>, Box<Problem>> {
+        let (view, _) = self.view(ReadClass::Fresh, deadline).await?;
+        let read = || match deploy::current(&*view)? {
+            Some(deployment) => migration::statuses(&*view, &deployment),
+            None => Ok(Vec::new()),
+        };
+        self.group.stored(read())
+    }
+
+    pub(crate) async fn dry_run(
+        &self,
+        call: DryRun,
+        deadline: Mono,
+    ) -> Result<DryRunPage, Box<Problem>> {
+        let (view, revision) = self.view(ReadClass::Fresh, deadline).await?;
+        let (env, limits) = (&self.group.env, *self.group.workers.limits());
+        let stamp = Stamp {
+            revision: Revision(revision.0 + 1),
+            ..read_stamp(env, "dry run", revision)
+        };
+        let work = move |isolates: &mut Isolates, deadline: &Deadline| {
+            let manifest = isolates.inspect_stored(&call.source, deadline);
+            let manifest =
+                manifest.map_err(|why| CallError::Refused(bad_bundle(&why.problems.join("; "))))?;
+            let (source, limits, entropy) = (&call.source, &limits, isolates.entropy());
+            dry_run::DryRun {
+                view,
+                source,
+                manifest,
+                limits,
+                stamp,
+                entropy,
+            }
+            .page(call.from, deadline)
+        };
+        let page = self
+            .group
+            .workers
+            .explain("dry run", deadline, work)
+            .await?;
+        page.map_err(|error| match error {
+            CallError::Storage(error) => unreadable(&env.tasks, &error),
+            CallError::Refused(problem) | CallError::Fault(problem) => Box::new(problem),
+        })
+    }
+}
