@@ -1,10 +1,20 @@
 import type { Client, Json, TypedClient } from "./client/client.js";
 
+/** Answers a `fetch` of the application. That fails if this throws or returns nothing. */
+export type FetchMock = (request: Request) => Response | undefined | Promise<Response | undefined>;
+
+/** The values of variables and secrets by name. `undefined` removes one. */
+export type Variables = Record<string, string | undefined>;
+
 export interface StartOptions {
   /** The `flower` executable; found on `PATH` by default. */
   binary?: string;
   /** Settings for the node, such as `FLOWER_LIMIT_GAS`. The shell's `FLOWER_*` variables are ignored. */
   env?: Record<string, string>;
+  /** The application's variables and secrets. Its `.env` file is not read. */
+  variables?: Variables;
+  /** Receives every `fetch` of the application. Without it, they all fail. */
+  fetch?: FetchMock;
 }
 
 /** The claims of an end user's token. */
@@ -23,7 +33,17 @@ export interface TestApp<C = Client> {
   readonly now: number;
   /** A client for an end user. Its token is renewed when the clock moves. */
   as(claims: Claims): C;
-  /** Moves the clock forward, and resolves when all timers and cron runs due by then have run. */
+  /** A token for an end user, such as for the `Authorization` header of an endpoint. */
+  token(claims: Claims): Promise<string>;
+  /** Creates a partition unless it exists, and returns its backend client. */
+  createPartition(name: string): Promise<C>;
+  /** Requests an endpoint. `path` starts with its name, as in `hooks/github?id=1`. Redirects are not followed. */
+  endpoint(path: string, request?: RequestInit & { partition?: string }): Promise<Response>;
+  /** Replaces the `fetch` option. */
+  mockFetch(handler: FetchMock | undefined): void;
+  /** Changes these variables and secrets for the actions that start from now on. */
+  setVariables(variables: Variables): void;
+  /** Moves the clock forward, and resolves when all timers, cron runs and scheduled actions due by then have run. */
   advance(ms: number): Promise<void>;
   /** Closes the clients, stops the node and deletes its data. */
   stop(): Promise<void>;

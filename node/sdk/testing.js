@@ -2,15 +2,91 @@
 
 import { spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
+import { once } from "node:events";
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
+import { buffer } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { connect } from "./client/client.js";
 
-/** @import { Claims, StartOptions, TestApp } from "./testing.js" */
+/** @import { Claims, FetchMock, StartOptions, TestApp, Variables } from "./testing.js" */
 
 /** Ports are chosen at random, below the ephemeral range, so one may be taken. */
 const PORT_ATTEMPTS = 10;
+
+/** Receives every `fetch` of the application. */
+class MockServer {
+  /** @type {FetchMock | undefined} */
+  handler;
+  #server = createServer((request, response) => this.#serve(request, response)).unref();
+
+  /** Returns its port. */
+  async listen() {
+    await once(this.#server.listen(0, "127.0.0.1"), "listening");
+    // The node must not reuse a connection just as it closes.
+    this.#server.keepAliveTimeout = 0;
+    return /** @type {import("node:net").AddressInfo} */ (this.#server.address()).port;
+  }
+
+  /** @type {(incoming: import("node:http").IncomingMessage, outgoing: import("node:http").ServerResponse) => Promise<void>} */
+  async #serve(incoming, outgoing) {
+    const { "flower-fetch-url": [url] = [], host: _, ...fields } = incoming.headersDistinct;
+    const [{ method }, cancelled] = [incoming, new AbortController()];
+    outgoing.on("close", () => outgoing.writableEnded || cancelled.abort());
+    let why = "is not mocked; return a Response for it from the fetch option of start(), or from mockFetch()";
+    try {
+      const headers = new Headers();
+      for (const [name, values = []] of Object.entries(fields)) for (const value of values) headers.append(name, value);
+      const bytes = new Uint8Array(await buffer(incoming));
+      const request = new Request(url, { method, headers, body: bytes.length > 0 ? bytes : null, signal: cancelled.signal });
+      const response = await this.handler?.(request);
+      if (response) {
+        const body = new Uint8Array(await response.arrayBuffer());
+        // A response that came from a real fetch has been decoded, but keeps these headers.
+        const stale = ["content-length", "content-encoding", "transfer-encoding"];
+        response.headers.forEach((value, name) => {
+          if (!stale.includes(name)) outgoing.appendHeader(name, value);
+        });
+        outgoing.writeHead(response.status).end(body);
+        return;
+      }
+    } catch (error) {
+      why = `failed in its mock: ${error instanceof Error ? error.message : error}`;
+    }
+    // The node fails the fetch with this text.
+    outgoing.writeHead(502, { "flower-fetch-error": "true" }).end(`${method} ${url} ${why}`);
+  }
+
+  close() {
+    this.#server.close();
+    this.#server.closeAllConnections();
+  }
+}
+
+/** The variables and secrets of the application, in a directory with a file for each. */
+class VariableFiles {
+  path = mkdtempSync(join(tmpdir(), "flower-variables-"));
+
+  /** @param {Variables} variables */
+  set(variables) {
+    for (const [name, value] of Object.entries(variables)) {
+      if (!/^\w+$/.test(name) || typeof (value ?? "") !== "string") {
+        throw new TypeError(`variable ${name}: expected a name such as API_KEY, and a string`);
+      }
+      // Replaced in one step, because an action may be reading it. An empty value counts as none.
+      writeFileSync(join(this.path, ".next"), value ?? "");
+      renameSync(join(this.path, ".next"), join(this.path, name));
+    }
+  }
+
+  remove() {
+    rmSync(this.path, { recursive: true, force: true });
+  }
+}
 
 /** A `flower dev` process. It exits when its input closes, so it cannot outlive the test. */
 class DevProcess {
@@ -22,11 +98,12 @@ class DevProcess {
   /**
    * @param {string} entry
    * @param {StartOptions} options
+   * @param {number} mockPort
    */
-  constructor(entry, { binary = "flower", env }) {
+  constructor(entry, { binary = "flower", env }, mockPort) {
     const inherited = Object.entries(process.env).filter(([name]) => !name.startsWith("FLOWER_"));
-    const args = ["dev", "--output=json", "--test-clock", `--port=${randomInt(10_000, 20_000)}`, "--", entry];
-    this.#child = spawn(binary, args, {
+    const flags = ["--output=json", "--test-clock", `--test-fetch=${mockPort}`, `--port=${randomInt(10_000, 20_000)}`];
+    this.#child = spawn(binary, ["dev", ...flags, "--", entry], {
       env: { ...Object.fromEntries(inherited), ...env },
       stdio: ["pipe", "pipe", "inherit"],
     });
@@ -72,24 +149,26 @@ class DevProcess {
   }
 }
 
-/** @type {(url: string, claims: Claims) => Promise<string>} */
-async function issueToken(url, claims) {
-  const response = await fetch(`${url}/v1/dev/token`, {
+/** @type {(url: string, body: object, what: string) => Promise<Record<string, string>>} */
+async function post(url, body, what) {
+  const response = await fetch(url, {
     method: "POST",
     headers: { "content-type": "application/json" },
-    body: JSON.stringify(claims),
+    body: JSON.stringify(body),
   });
-  const { token, detail } = await response.json();
-  if (!response.ok) throw new Error(`cannot issue a test token: ${detail}`);
-  return token;
+  const result = await response.json();
+  if (!response.ok) throw new Error(`cannot ${what}: ${result.detail}`);
+  return result;
 }
 
-/** @type {(node: DevProcess) => Promise<TestApp>} */
-async function attach(node) {
+/** @type {(node: DevProcess, mock: MockServer, variables: VariableFiles) => Promise<TestApp>} */
+async function attach(node, mock, variables) {
   const { url, adminUrl } = await node.expect("started");
   await node.expect("deployed");
   let now = (await node.advance(0)).nowMs;
   const clients = [connect(url)];
+  /** @param {Claims} claims */
+  const token = async (claims) => (await post(`${url}/v1/dev/token`, claims, "issue a test token")).token;
   return {
     client: clients[0],
     url,
@@ -97,37 +176,64 @@ async function attach(node) {
     get now() {
       return now;
     },
+    token,
     as(claims) {
       let issued = { at: 0, token: "" };
-      const token = async () => {
-        if (issued.at !== now) issued = { at: now, token: await issueToken(url, claims) };
+      const current = async () => {
+        if (issued.at !== now) issued = { at: now, token: await token(claims) };
         return issued.token;
       };
-      const client = connect(url, { token });
+      const client = connect(url, { token: current });
       clients.push(client);
       return client;
     },
+    async createPartition(name) {
+      await post(`${adminUrl}/v1/admin/partitions`, { name }, `create partition ${name}`);
+      return clients[0].partition(name);
+    },
+    endpoint(path, { partition = "_", ...request } = {}) {
+      return fetch(`${url}/v1/p/${partition}/http/${path}`, { redirect: "manual", ...request });
+    },
+    mockFetch(handler) {
+      mock.handler = handler;
+    },
+    setVariables: (values) => variables.set(values),
     async advance(ms) {
       const { nowMs, error } = await node.advance(ms);
       now = nowMs;
       if (error) throw new Error(error);
     },
-    stop() {
+    async stop() {
       for (const client of clients) client.close();
-      return node.stop();
+      await node.stop();
+      mock.close();
+      variables.remove();
     },
   };
 }
 
 /** @type {(entry: string | URL, options?: StartOptions) => Promise<TestApp>} */
 export async function start(entry, options = {}) {
-  for (let attempt = 1; ; attempt++) {
-    const node = new DevProcess(entry instanceof URL ? fileURLToPath(entry) : entry, options);
-    try {
-      return await attach(node);
-    } catch (error) {
-      await node.stop();
-      if (attempt === PORT_ATTEMPTS || !String(error).includes("cannot listen on")) throw error;
+  const [mock, variables] = [new MockServer(), new VariableFiles()];
+  try {
+    mock.handler = options.fetch;
+    variables.set(options.variables ?? {});
+    const [port, env] = [await mock.listen(), { FLOWER_APP_ENV: variables.path, ...options.env }];
+    for (let attempt = 1; ; attempt++) {
+      const node = new DevProcess(entry instanceof URL ? fileURLToPath(entry) : entry, { ...options, env }, port);
+      try {
+        return await attach(node, mock, variables);
+      } catch (error) {
+        await node.stop();
+        if (attempt === PORT_ATTEMPTS || !String(error).includes("cannot listen on")) throw error;
+      }
     }
+  } catch (error) {
+    mock.close();
+    variables.remove();
+    if (String(error).includes("needs a value for")) {
+      throw new Error(`${/** @type {Error} */ (error).message.replace(/; add it to .*/, "")}; pass it in the variables option of start()`);
+    }
+    throw error;
   }
 }

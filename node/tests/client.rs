@@ -132,6 +132,21 @@ fn an_ordered_client_commits_in_call_order() {
 }
 
 #[test]
+fn optimistic_updates_apply_once_and_roll_back() {
+    cluster_script("optimistic.mjs");
+}
+
+#[test]
+fn a_worker_of_all_partitions_serves_them_in_turns() {
+    cluster_script("all-partitions.mjs");
+}
+
+#[test]
+fn an_action_is_retried_only_before_it_starts() {
+    script("action.mjs");
+}
+
+#[test]
 fn calls_lists_and_workers_recover() {
     cluster_script("recovery.mjs");
 }

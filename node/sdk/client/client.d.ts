@@ -57,9 +57,26 @@ export interface QueryOptions extends CallOptions {
   read?: ReadClass;
 }
 
-export interface MutateOptions extends CallOptions {
+/** By query name, pure functions from a watched result and its arguments to the expected result. */
+export type Optimistic = { [query: string]: ((result: any, args: any) => unknown) | undefined };
+
+/** The same with an application's types. */
+export type TypedOptimistic<App> = {
+  [K in Names<App, "query">]?: (result: Result<App, "query", K>, args: Args<App, "query", K>) => Result<App, "query", K>;
+};
+
+export interface MutateOptions<Updates = Optimistic> extends CallOptions {
   /** The idempotency key; a new UUIDv7 by default. Save it to retry after a crash. */
   key?: string;
+  /** Changes watched results at once, until they include the mutation or it fails. */
+  optimistic?: Updates;
+}
+
+export interface ActionOptions {
+  /** How long to retry while the action has not started; 60,000 by default. It does not limit the run. */
+  timeoutMs?: number;
+  /** Stops waiting. An action that has started keeps running. */
+  signal?: AbortSignal;
 }
 
 /** An error response from a node (RFC 9457). */
@@ -88,7 +105,7 @@ export class FlowerError extends Error {
    * large (over 64 KiB) to replay.
    */
   readonly code: string;
-  /** Whether the mutation committed. If `unknown`, retry with the same `key`. */
+  /** Whether the mutation committed. If `unknown`, retry with the same `key`; an action may have had effects. */
   readonly outcome: "not-applied" | "unknown" | "applied";
   /** The node's error response, if any. */
   readonly problem?: Problem;
@@ -99,6 +116,8 @@ export class FlowerError extends Error {
 export interface Seen {
   /** The revision of this update. */
   revision: number;
+  /** The error of an outage that continues, if an optimistic update or its rollback caused this call. */
+  error?: FlowerError;
 }
 
 export interface WatchOptions {
@@ -124,6 +143,8 @@ export interface Message<Body = Json> {
   /** 1 for the first delivery. */
   attempt: number;
   lease: Lease;
+  /** The partition of its queue. An id is unique only within it. */
+  partition: string;
   /** When the lease expires unless it is extended, in milliseconds since 1970. */
   expiresAt: number;
 }
@@ -147,6 +168,8 @@ export interface WorkOptions {
   timeoutMs?: number;
   /** Stops claiming messages. Running handlers finish first. */
   signal?: AbortSignal;
+  /** Processes the queue of every partition, in turns, instead of this client's alone. */
+  allPartitions?: boolean;
   /** Called when a handler or a call fails. Defaults to `console.error`. */
   onError?: (error: unknown, message?: Message<unknown>) => void;
 }
@@ -166,6 +189,8 @@ export interface Client {
   query<T = Json>(name: string, args?: object, options?: QueryOptions): Promise<T>;
   /** Runs a mutation at most once, retrying with the same idempotency key. */
   mutate<T = Json>(name: string, args?: object, options?: MutateOptions): Promise<T>;
+  /** Runs an action. It is never retried once it may have started. */
+  action<T = Json>(name: string, args?: object, options?: ActionOptions): Promise<T>;
   /**
    * Calls `onValue` with the result, and again whenever it changes. All queries watched by one
    * client move from revision to revision together. Returns a function that ends it.
@@ -203,7 +228,7 @@ type Sent<T> = T extends undefined | void ? null : T;
 type Rest<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];
 
 /** A client typed with an application's function names, arguments and results. */
-export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "watch" | "work" | "partition"> {
+export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "action" | "watch" | "work" | "partition"> {
   partition(name: string): TypedClient<App>;
   work<K extends Names<App, "queue">>(
     queue: K,
@@ -216,8 +241,12 @@ export interface TypedClient<App> extends Omit<Client, "query" | "mutate" | "wat
   ): Promise<Result<App, "query", K>>;
   mutate<K extends Names<App, "mutation">>(
     name: K,
-    ...rest: Rest<Args<App, "mutation", K>, MutateOptions>
+    ...rest: Rest<Args<App, "mutation", K>, MutateOptions<TypedOptimistic<App>>>
   ): Promise<Result<App, "mutation", K>>;
+  action<K extends Names<App, "action">>(
+    name: K,
+    ...rest: Rest<Args<App, "action", K>, ActionOptions>
+  ): Promise<Result<App, "action", K>>;
   watch<K extends Names<App, "query">>(
     name: K,
     args: Args<App, "query", K>,

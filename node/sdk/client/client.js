@@ -17,6 +17,10 @@ const OUTAGE_TRIES = 12;
 const QUOTA_TRIES = 2;
 /** A node answers within its own limit, which is shorter. */
 const ATTEMPT_MS = 15_000;
+/** The longest that an action can run, and time for its response. */
+const ACTION_MS = 600_000 + 2 * ATTEMPT_MS;
+/** How long a committed optimistic update waits for the watch stream before that is reopened. */
+const CONFIRM_MS = 1_000;
 /** A node says at least every 15 s that there is nothing new; twice that, and it is gone. */
 const SILENCE_MS = 35_000;
 /** What the node calls final is asked again all the same, after this at least. */
@@ -443,6 +447,9 @@ class Client {
   #fetch;
   #closing = new AbortController();
   #watcher;
+  #overlay = new Overlay(() => this.#watcher.reopen());
+  /** The number of actions that have ended, and of those whose writes `revision` is known to cover. */
+  #actions = { ended: 0, covered: 0 };
   /** Whether a node, or something before it, has ever answered. */
   #answered = false;
   /** @type {Outbox | undefined} The mutations of an ordered client. */
@@ -477,6 +484,7 @@ class Client {
       unreachable: (error) => unreachable(this.#urls, error),
       reached: (reached) => this.#reached(reached),
       url: () => this.#router.url(),
+      overlay: this.#overlay,
     });
     if (ordered) {
       this.#outbox = new Outbox({
@@ -529,7 +537,10 @@ class Client {
 
   async query(name, args = {}, options = {}) {
     checkOptions("query", options, ["read", "timeoutMs", "signal"]);
-    const { read = "session", timeoutMs = TIMEOUT_MS, signal } = options;
+    const { read: wanted = "session", timeoutMs = TIMEOUT_MS, signal } = options;
+    // An action's response has no revision, so only a fresh read is sure to see its writes.
+    const { ended, covered } = this.#actions;
+    const read = wanted === "session" && ended > covered ? "fresh" : wanted;
     const body = encodeArgs(name, args);
     const classOf = () => {
       if (read === "session") return `session; min=${this.revision}`;
@@ -541,24 +552,50 @@ class Client {
       headers: { "flower-read": classOf() },
       body,
     });
-    return this.#persist({ timeoutMs, signal }, (state) => this.#attempts(request, state));
+    const result = await this.#persist({ timeoutMs, signal }, (state) => this.#attempts(request, state));
+    if (read === "fresh") this.#actions.covered = Math.max(this.#actions.covered, ended);
+    return result;
+  }
+
+  async action(name, args = {}, options = {}) {
+    if (Object.hasOwn(Object(options), "key") && options.key !== undefined) {
+      throw new TypeError("action(): an action has no idempotency key; schedule it from a mutation");
+    }
+    const { timeoutMs, signal } = checkOptions("action", options, ["timeoutMs", "signal"]);
+    const request = { method: "POST", path: `/a/${encodeURIComponent(name)}`, body: encodeArgs(name, args) };
+    try {
+      return await this.#persist({ timeoutMs, signal }, (state) => {
+        if (state.stop.aborted) throw cancelled(state.stop, state);
+        return this.#attempts(() => request, { ...state, once: true });
+      });
+    } finally {
+      this.#actions.ended++;
+    }
   }
 
   async mutate(name, args = {}, options = {}) {
-    checkOptions("mutate", options, ["key", "timeoutMs", "signal"]);
-    const { key, timeoutMs, signal } = options;
+    checkOptions("mutate", options, ["key", "timeoutMs", "signal", "optimistic"]);
+    const { key, timeoutMs, signal, optimistic } = options;
+    const updates = optimistic === undefined ? undefined : optimisticUpdates(optimistic);
     this.#update({ pending: this.#connection.pending + 1 });
+    const layer = updates && this.#overlay.add(updates);
+    let revision;
+    const onCommit = (committed) => (revision = committed);
     try {
-      return await this.#mutate(name, args, { key, timeoutMs, signal }, this.#outbox);
+      // Queued before any callback runs, so that a mutation that a callback makes comes after it.
+      const result = this.#mutate(name, args, { key, timeoutMs, signal, onCommit }, this.#outbox);
+      if (layer) this.#overlay.publish();
+      return await result;
     } finally {
+      if (layer) this.#overlay.settle(layer, revision);
       this.#update({ pending: this.#connection.pending - 1 });
     }
   }
 
-  async #mutate(name, args, { key, timeoutMs, signal }, outbox) {
+  async #mutate(name, args, { key, timeoutMs, signal, onCommit }, outbox) {
     const body = encodeArgs(name, args);
     return this.#persist({ timeoutMs, signal }, (state) => {
-      const mutation = { ...state, name, body, key: key ?? uuidv7(), renewable: key === undefined };
+      const mutation = { ...state, name, body, key: key ?? uuidv7(), renewable: key === undefined, onCommit };
       if (outbox) return outbox.add(mutation, timeoutMs !== undefined);
       return this.#attempts(() => mutationRequest(mutation), mutation);
     });
@@ -583,18 +620,40 @@ class Client {
   }
 
   async work(queue, handler, options = {}) {
-    checkOptions("work", options, ["concurrency", "leaseMs", "timeoutMs", "signal", "onError"]);
-    const { concurrency, leaseMs, timeoutMs, signal, onError } = options;
+    checkOptions("work", options, ["concurrency", "leaseMs", "timeoutMs", "signal", "onError", "allPartitions"]);
+    const { concurrency, leaseMs, timeoutMs, signal, onError, allPartitions = false } = options;
+    if (typeof allPartitions !== "boolean") throw new TypeError("work(): allPartitions must be true or false");
     // Loaded on demand, so that a page without workers needs only this file.
-    const { QueueWorker } = await import("./worker.js");
-    // A lease must not expire while its renewal waits behind ordered calls.
-    const unordered = {
-      watch: (...args) => this.watch(...args),
-      mutate: (name, args, options = {}) => this.#mutate(name, args, options),
-    };
-    const worker = new QueueWorker(this.#outbox ? unordered : this, queue, handler, { concurrency, leaseMs, timeoutMs, onError });
+    const { ClusterWorker, QueueWorker } = await import("./worker.js");
+    const [Worker, calls] = allPartitions ? [ClusterWorker, this.#clusterCalls(queue)] : [QueueWorker, this.#workerCalls()];
+    const worker = new Worker(calls, queue, handler, { concurrency, leaseMs, timeoutMs, onError });
     const stop = linked([this.#closing.signal, signal]);
     await worker.run(stop.signal).finally(stop.end);
+  }
+
+  #workerCalls() {
+    return {
+      partition: this.#partition,
+      watch: (...args) => this.watch(...args),
+      // A lease must not expire while its renewal waits behind ordered calls.
+      mutate: (name, args, options = {}) => (this.#outbox ? this.#mutate(name, args, options) : this.mutate(name, args, options)),
+    };
+  }
+
+  /** @param {string} queue */
+  #clusterCalls(queue) {
+    const due = { method: "GET", base: "/v1", path: `/queues/${encodeURIComponent(queue)}/due` };
+    return {
+      check: (signal) => this.query(`${queue}.next`, {}, { signal }),
+      due: (signal) => this.#persist({ signal }, (state) => this.#attempts(() => due, state)),
+      // Unlike those of `partition()`, these clients are not kept, since there may be very many.
+      open: (partition) => {
+        const client = new Client(this.#urls, { fetch: this.#root.#fetch, groupUrl: this.#groupUrl, partition });
+        client.#root = this.#root;
+        client.#closing = this.#closing;
+        return client.#workerCalls();
+      },
+    };
   }
 
   close() {
@@ -603,6 +662,7 @@ class Client {
     this.#root.#others.delete(this.#partition);
     const closed = new FlowerError("the client is closed", { code: "closed" });
     this.#closing.abort(closed);
+    this.#overlay.close();
     this.#update({});
   }
 
@@ -662,9 +722,9 @@ class Client {
     return token ? `Bearer ${token}` : ANONYMOUS;
   }
 
-  /** Sends a request, and once more if its user token is rejected. `path` is relative to the partition. */
+  /** Sends a request, and once more if its user token is rejected. `path` is relative to `base`, or else the partition. */
   async #send(request, refresh = false) {
-    const { method, path, headers, body, signal } = request;
+    const { method, base = `/v1/p/${this.#partition}`, path, headers, body, signal } = request;
     const all = { "content-type": "application/json", ...headers };
     let url;
     let asking = true;
@@ -673,7 +733,7 @@ class Client {
       asking = false;
       if (authorization) all.authorization = authorization;
       new Headers(all);
-      url = `${this.#router.url()}/v1/p/${this.#partition}${path}`;
+      url = `${this.#router.url()}${base}${path}`;
     } catch (cause) {
       const why = `could not build the request: ${cause?.message ?? cause}`;
       const error = new FlowerError(why, { code: NOT_MADE, cause });
@@ -708,9 +768,9 @@ class Client {
    * @param {(request: object) => Promise<Response>} send
    */
   async #attempts(request, state, send = (made) => this.#send(made)) {
-    const { timeoutMs, stop, begun } = state;
+    const { timeoutMs, stop, begun, once } = state;
     let { key, doubt } = state;
-    const mutates = key !== undefined;
+    const mutates = key !== undefined || once;
     let rejections = 0;
     let error;
     for (let n = 0; ; n++) {
@@ -720,14 +780,16 @@ class Client {
       let resolvable = true;
       // A mutation that is cut off is in doubt, and tried again whatever the time.
       const left = Math.min(Math.max(begun + timeoutMs - Date.now(), 0), ATTEMPT_MS);
-      const attempt = linked([stop], mutates ? ATTEMPT_MS : left);
+      const attempt = linked([stop], once ? ACTION_MS : mutates ? ATTEMPT_MS : left);
       const tokenMs = doubt ? ATTEMPT_MS : Math.max(left, TOKEN_MIN_MS);
       try {
         const response = await send({ ...request(), signal: attempt.signal, tokenMs });
         const result = response.ok ? parseJson(await response.text()) : undefined;
         if (result !== undefined) {
           this.#reached(true);
-          this.#saw(Number(response.headers.get("flower-revision")) || 0);
+          const revision = Number(response.headers.get("flower-revision")) || 0;
+          this.#saw(revision);
+          state.onCommit?.(revision);
           if (response.headers.get("flower-result") !== "not-kept") return result;
           const why = "the mutation committed, but its response was lost and the result is too large to replay";
           error = new FlowerError(why, { code: "result-not-kept", outcome: "applied", key });
@@ -771,7 +833,7 @@ class Client {
           // Never sent; of an attempt before it that says nothing.
           failed.key = key;
           if (doubt) failed.outcome = "unknown";
-          const outlasts = mutates && this.#outbox !== undefined && tokenFailures.has(failed);
+          const outlasts = key !== undefined && this.#outbox !== undefined && tokenFailures.has(failed);
           if (!outlasts && !(failed.cause instanceof TokenTimeout)) throw failed;
         }
         if (stop.aborted) throw cancelled(stop, { key, doubt: doubt || (mutates && !unsent) }, failed);
@@ -784,7 +846,7 @@ class Client {
           doubt ||= mutates && !neverSent(failed);
           const late = attempt.signal.aborted;
           // What an earlier attempt was told says more than that the time was up.
-          if (!late || !error) error = unreachable(this.#urls, failed, key);
+          if (!late || !error || once) error = unreachable(this.#urls, failed, key);
           const absent = !this.#root.#answered && !late && n + 1 >= this.#urls.length;
           if (absent) patience = Math.min(timeoutMs, ABSENT_MS);
         }
@@ -792,6 +854,7 @@ class Client {
         attempt.end();
       }
       this.#router.rotate(error?.problem !== undefined);
+      if (once && doubt) throw Object.assign(error, { outcome: "unknown" });
       if (!(doubt && resolvable) && Date.now() + wait >= begun + patience) throw error;
       try {
         await sleep(wait, stop);
@@ -810,6 +873,8 @@ class Client {
  * @property {boolean} doubt Whether an attempt may have committed, or may still commit.
  * @property {string} [key] A mutation's idempotency key.
  * @property {boolean} [renewable] Whether the client chose the key, and may choose another.
+ * @property {boolean} [once] Whether it has no receipt, and so must not be repeated while in doubt.
+ * @property {(revision: number) => void} [onCommit]
  *
  * @typedef {CallState & { name: string, body: string, key: string }} Mutation
  */
@@ -1092,6 +1157,179 @@ class StreamTurn {
   }
 }
 
+/**
+ * @typedef {object} Layer The optimistic updates of one mutation.
+ * @property {number} serial
+ * @property {Map<string, (result: unknown, args: object) => unknown>} updates By query name.
+ * @property {number} [revision] Its commit, once that is known.
+ *
+ * @typedef {object} Snapshot A result from the node.
+ * @property {string} text
+ * @property {number} revision
+ * @property {number} serial That of the newest layer when it arrived. It includes no later mutation.
+ *
+ * @typedef {object} View The state of one watch.
+ * @property {string} name
+ * @property {string} args
+ * @property {(value: unknown, seen: import("./client.js").Seen) => void} onValue
+ * @property {Snapshot[]} held Results that may include a pending mutation, oldest first.
+ * @property {Snapshot} [base] The result that the layers apply to.
+ * @property {Layer[]} applied The layers of the last report.
+ * @property {string} [shown] JSON of the last report; absent if the next must be made regardless.
+ * @property {FlowerError} [error] A temporary error since the last result.
+ */
+
+/**
+ * @param {unknown} optimistic
+ * @returns {Layer["updates"]}
+ */
+function optimisticUpdates(optimistic) {
+  const entries = Object.entries(optimistic ?? {}).filter(([, update]) => update !== undefined);
+  if (typeof optimistic === "object" && entries.every(([, update]) => typeof update === "function")) return new Map(entries);
+  throw new TypeError("mutate(): optimistic must be an object like { queryName: (result, args) => newResult }");
+}
+
+/**
+ * Reports the results of watches, with optimistic updates applied. Only a mutation's response says
+ * which revisions include it. A result that arrives before that response is therefore held back, or
+ * the update could be applied to a result that already has it.
+ */
+class Overlay {
+  /** @type {Set<View>} */
+  #views = new Set();
+  /** @type {Layer[]} In the order of their calls. */
+  #layers = [];
+  #serial = 0;
+  /** The revision of the watch stream. */
+  #revision = 0;
+  #reopen;
+  #timer;
+
+  /** @param {() => void} reopen Makes the stream report its revision. */
+  constructor(reopen) {
+    this.#reopen = reopen;
+  }
+
+  /** @returns {View} */
+  open(name, args, onValue) {
+    const view = { name, args, onValue, held: [], applied: [] };
+    this.#views.add(view);
+    return view;
+  }
+
+  /** @param {View} view */
+  remove(view) {
+    this.#views.delete(view);
+  }
+
+  close() {
+    this.#views.clear();
+    clearTimeout(this.#timer);
+  }
+
+  /**
+   * Adds a layer, which shows at the next `publish`.
+   * @param {Layer["updates"]} updates
+   */
+  add(updates) {
+    const layer = { serial: ++this.#serial, updates };
+    this.#layers.push(layer);
+    return layer;
+  }
+
+  /**
+   * @param {Layer} layer
+   * @param {number | undefined} revision Its mutation's commit; undefined if that failed.
+   */
+  settle(layer, revision) {
+    if (revision === undefined) this.#layers = this.#layers.filter((other) => other !== layer);
+    layer.revision = revision;
+    this.publish();
+  }
+
+  /**
+   * @param {View} view
+   * @param {FlowerError} error
+   */
+  fail(view, error) {
+    if (error.problem === undefined || error.problem.retryable) view.error = error;
+    else Object.assign(view, { held: [], base: undefined, error: undefined });
+  }
+
+  /**
+   * Takes a revision of the stream.
+   * @param {number} revision
+   * @param {Map<View, string>} [changes] JSON of the results that changed.
+   */
+  advance(revision, changes) {
+    // `flower dev` has started again with an empty database.
+    if (revision < this.#revision) this.#layers = this.#layers.filter((layer) => layer.revision === undefined);
+    this.#revision = revision;
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    for (const view of this.#views) {
+      if (changes?.has(view)) Object.assign(view, { shown: undefined, error: undefined });
+      const text = changes?.get(view) ?? (view.held.at(-1) ?? view.base)?.text;
+      if (text === undefined || view.error) continue;
+      // Snapshots with one serial are released together, so only the newest matters.
+      if (view.held.at(-1)?.serial === this.#serial) view.held.pop();
+      view.held.push({ text, revision, serial: this.#serial });
+    }
+    this.publish(changes?.keys());
+  }
+
+  /**
+   * Reports the results that have changed.
+   * @param {Iterable<View>} [first] The views to report first.
+   */
+  publish(first = []) {
+    // A copy, because callbacks may add and remove views.
+    for (const view of new Set([...first, ...this.#views])) if (this.#views.has(view)) this.#report(view);
+    if (this.#layers.length === 0) return;
+    const views = [...this.#views];
+    const isShown = (layer) => views.some((view) => view.applied.includes(layer));
+    const isNeeded = (layer) =>
+      layer.revision === undefined ||
+      (views.length > 0 && layer.revision > this.#revision) ||
+      views.some(({ name, base, held }) => layer.updates.has(name) && (base ?? held[0])?.revision < layer.revision);
+    this.#layers = this.#layers.filter(isNeeded);
+    // If a mutation changes no watched result, the stream says nothing until its next heartbeat.
+    if (this.#layers.some((layer) => layer.revision > this.#revision && isShown(layer))) {
+      this.#timer ??= setTimeout(() => {
+        this.#timer = undefined;
+        if (this.#views.size > 0) this.#reopen();
+      }, CONFIRM_MS);
+    }
+  }
+
+  /** @param {View} view */
+  #report(view) {
+    const layers = this.#layers.filter((layer) => layer.updates.has(view.name));
+    const pending = layers.find((layer) => layer.revision === undefined)?.serial ?? Infinity;
+    const before = view.base?.text;
+    while (view.held[0]?.serial < pending) view.base = view.held.shift();
+    if (view.base === undefined) return;
+    const { text, revision } = view.base;
+    const applied = layers.filter((layer) => !(layer.revision <= revision));
+    const same = applied.length === view.applied.length && applied.every((layer, at) => layer === view.applied[at]);
+    if (same && text === before && (view.shown !== undefined || view.held.length > 0)) return;
+    view.applied = applied;
+    let value = JSON.parse(text);
+    for (const { updates } of applied) {
+      call(() => {
+        const updated = updates.get(view.name)(value, JSON.parse(view.args));
+        if (updated === undefined) throw new TypeError(`the optimistic update of ${view.name} must return the new result`);
+        value = updated;
+      });
+    }
+    let shown = text;
+    if (applied.length > 0) call(() => (shown = JSON.stringify(value)));
+    if (shown === view.shown) return;
+    view.shown = shown;
+    call(() => view.onValue(value, { revision, ...(view.error && { error: view.error }) }));
+  }
+}
+
 /** All watches of a client, over one stream. */
 class Watcher {
   #client;
@@ -1120,15 +1358,22 @@ class Watcher {
 
   add({ name, args, onValue, onError }) {
     const id = String(++this.#last);
-    this.#queries.set(id, { name, args, onValue, onError, etag: undefined, told: {} });
+    const view = this.#client.overlay.open(name, args, onValue);
+    this.#queries.set(id, { name, args, view, onError, etag: undefined, told: {} });
     this.#added.add(id);
     this.#changed();
     this.#wake();
     return () => {
       if (!this.#queries.delete(id)) return;
+      this.#client.overlay.remove(view);
       if (!this.#added.delete(id)) this.#removed.add(id);
       this.#changed();
     };
+  }
+
+  /** Replaces an idle stream with one that starts at the client's revision. */
+  reopen() {
+    this.#open?.yield(0);
   }
 
   /** What a page ends and begins at a time goes together, once it is done with it. */
@@ -1195,6 +1440,7 @@ class Watcher {
       const { onError } = query;
       // The next stream resends the result, which tells the callback that the error is over.
       query.etag = undefined;
+      this.#client.overlay.fail(query.view, error);
       if (onError) call(() => onError(error, { revision: this.#revision }));
       else complain(this.#told, "the watch stream failed", error);
     }
@@ -1231,9 +1477,10 @@ class Watcher {
   /** One stream, to its end; gives the least pause before the next. */
   async #stream() {
     const cut = linked([this.#client.signal]);
-    let [current, yielded] = [false, false];
+    let [current, yielded, pause] = [false, false, POLL_MS];
     // Frees the connection, once the results are current.
-    const giveUp = () => {
+    const giveUp = (ms = POLL_MS) => {
+      pause = ms;
       yielded = current;
       this.#wakes = yielded;
       if (yielded) cut.abort();
@@ -1278,15 +1525,15 @@ class Watcher {
           current ||= /^event: (step|same)$/m.test(frame);
         }
         if (this.#turn?.polls) giveUp();
-        if (yielded) return POLL_MS;
+        if (yielded) return pause;
       }
-      if (yielded) return POLL_MS;
+      if (yielded) return pause;
       this.#client.rotate();
       this.#client.reached(false);
       if (this.#open.id === undefined) this.#failedAfter(ABSENT_TRIES, foreignError(response));
       return 0;
     } catch (error) {
-      if (yielded) return POLL_MS;
+      if (yielded) return pause;
       // Broken, or silent; or nobody watches any more.
       if (this.#queries.size > 0) this.#client.rotate();
       throw error;
@@ -1313,7 +1560,7 @@ class Watcher {
         this.#open.id = told.watch;
         this.#tell();
         return undefined;
-      case "step":
+      case "step": {
         for (const change of told.changes) {
           const query = this.#queries.get(change.q);
           if (query === undefined || change.patch === undefined) continue;
@@ -1324,17 +1571,21 @@ class Watcher {
           change.value = patched(JSON.parse(query.base.text), change.patch);
         }
         this.#reach(told.to);
+        const changes = new Map();
         for (const { q, etag, value } of told.changes) {
           const query = this.#queries.get(q);
           if (query === undefined) continue;
           query.etag = etag;
           query.base = { etag, text: JSON.stringify(value) };
           query.told = {};
-          call(() => query.onValue(value, { revision: told.to }));
+          changes.set(query.view, query.base.text);
         }
+        this.#client.overlay.advance(told.to, changes);
         return undefined;
+      }
       case "same":
         this.#reach(told.to);
+        this.#client.overlay.advance(told.to);
         return undefined;
       case "error": {
         if (told.q === undefined) {
@@ -1347,6 +1598,7 @@ class Watcher {
         if (query === undefined) return undefined;
         query.etag = undefined;
         const error = fromProblem(told.problem);
+        this.#client.overlay.fail(query.view, error);
         if (query.onError) call(() => query.onError(error, { revision: told.to }));
         else complain(query.told, `watched query ${query.name} failed`, error);
         return undefined;

@@ -1,6 +1,6 @@
 // Live pagination. Every page but the last ends where the next begins, so no row is lost or repeated.
 
-/** @import { Client, FlowerError } from "./client.js" */
+/** @import { Client, FlowerError, Seen } from "./client.js" */
 /** @import { List } from "./pages.js" */
 /** @typedef {{ rows: unknown[], cursor: string | null }} Result */
 /** @typedef {{ cursor?: string, result?: Result, error?: FlowerError, stop: () => void }} Page */
@@ -27,6 +27,8 @@ export function watchPages(client, name, args, onChange) {
   /** @type {unknown[]} */
   let rows = [];
   let scheduled = false;
+  /** Whether an optimistic update has changed a page during an outage. */
+  let edited = false;
   const pages = [open()];
 
   /** @type {(cursor?: string, endCursor?: string) => Page} */
@@ -36,10 +38,11 @@ export function watchPages(client, name, args, onChange) {
       Object.assign(page, { result, error });
       schedule();
     };
-    /** @param {Result} result */
-    const onValue = (result) => {
+    /** @type {(result: Result, seen?: Seen) => void} */
+    const onValue = (result, seen) => {
       if (!Array.isArray(result?.rows)) throw new TypeError(`${name} must return { rows, cursor }, as page() does`);
-      update(result);
+      edited ||= seen?.error !== undefined;
+      update(result, seen?.error);
     };
     const stop = client.watch(name, { ...args, cursor, endCursor }, onValue, {
       onError: (error) => update(isTemporary(error) ? page.result : undefined, error),
@@ -67,7 +70,8 @@ export function watchPages(client, name, args, onChange) {
     const complete = pages.every((page) => page.result);
     const loading = !error && !complete;
     if (failure) rows = [];
-    else if (complete && !error) rows = pages.flatMap((page) => page.result?.rows ?? []);
+    else if (complete && (!error || edited)) rows = pages.flatMap((page) => page.result?.rows ?? []);
+    edited = false;
     onChange({ rows, loading, error, hasMore: loading || Boolean(pages.at(-1)?.result?.cursor), loadMore });
   }
 

@@ -1,9 +1,19 @@
 // React hooks. Their types and documentation are in react.d.ts.
 
-import { createContext, createElement, useCallback, useContext, useEffect, useState, useSyncExternalStore } from "react";
+import {
+  createContext,
+  createElement,
+  useCallback,
+  useContext,
+  useEffect,
+  useInsertionEffect,
+  useRef,
+  useState,
+  useSyncExternalStore,
+} from "react";
 import { isTemporary, watchPages } from "./pages.js";
 
-/** @import { Client, FlowerError, MutateOptions } from "./client.js" */
+/** @import { ActionOptions, Client, FlowerError, MutateOptions, Optimistic, Seen } from "./client.js" */
 /** @import { List } from "./pages.js" */
 /** @import { QueryState } from "./react.js" */
 
@@ -47,10 +57,10 @@ function useSubscription(subscribe, name, args) {
 const watchQuery = (client, name, args, onChange) => {
   /** @type {{ data?: unknown }} */
   let last = {};
-  /** @param {unknown} data */
-  const onValue = (data) => {
+  /** @type {(data: unknown, seen?: Seen) => void} */
+  const onValue = (data, seen) => {
     last = { data };
-    onChange({ data, loading: false });
+    onChange({ data, ...(seen?.error && { error: seen.error }), loading: false });
   };
   /** @param {FlowerError} error */
   const onError = (error) => {
@@ -72,24 +82,50 @@ export function usePaginatedQuery(name, args = {}) {
   return useSubscription(watchPages, name, args) ?? { ...EMPTY, loading: args !== null };
 }
 
-/** @param {string} name */
-export function useMutation(name) {
-  const client = useClient();
+/** The state of a hook's calls. `track` adds a call. */
+function useCalls() {
   const [running, setRunning] = useState(0);
   const [error, setError] = useState(/** @type {FlowerError | undefined} */ (undefined));
+  const track = useCallback((/** @type {Promise<unknown>} */ result) => {
+    setRunning((count) => count + 1);
+    setError(undefined);
+    // This also marks the rejection as handled, for callers that only render `error`.
+    result.catch(setError).finally(() => setRunning((count) => count - 1));
+    return result;
+  }, []);
+  return { track, pending: running > 0, error };
+}
+
+/**
+ * @param {string} name
+ * @param {{ optimistic?: (args: object) => Optimistic }} [defaults]
+ */
+export function useMutation(name, defaults) {
+  const client = useClient();
+  const { track, pending, error } = useCalls();
+  // Keeps `mutate` stable although the function is new in every render.
+  const latest = useRef(defaults?.optimistic);
+  useInsertionEffect(() => {
+    latest.current = defaults?.optimistic;
+  });
   /** @type {(args?: object, options?: MutateOptions) => Promise<unknown>} */
   const mutate = useCallback(
     (args, options) => {
-      setRunning((count) => count + 1);
-      setError(undefined);
-      const result = client.mutate(name, args, options);
-      // This also marks the rejection as handled, for callers that only render `error`.
-      result.catch(setError).finally(() => setRunning((count) => count - 1));
-      return result;
+      const optimistic = options?.optimistic ?? latest.current?.(args ?? {});
+      return track(client.mutate(name, args, optimistic ? { ...options, optimistic } : options));
     },
-    [client, name],
+    [client, name, track],
   );
-  return { mutate, pending: running > 0, error };
+  return { mutate, pending, error };
+}
+
+/** @param {string} name */
+export function useAction(name) {
+  const client = useClient();
+  const { track, pending, error } = useCalls();
+  /** @type {(args?: object, options?: ActionOptions) => Promise<unknown>} */
+  const run = useCallback((args, options) => track(client.action(name, args, options)), [client, name, track]);
+  return { run, pending, error };
 }
 
 export function useConnection() {
@@ -100,5 +136,5 @@ export function useConnection() {
 }
 
 export function typedHooks() {
-  return { useClient, useConnection, useQuery, usePaginatedQuery, useMutation };
+  return { useClient, useConnection, useQuery, usePaginatedQuery, useMutation, useAction };
 }

@@ -12,7 +12,7 @@ const sorted = (names) => [...names].sort();
 /** Members of an interface or a class, with those of the interface that it extends. */
 function members(name) {
   const found = declared.match(
-    new RegExp(`^export (?:interface|class) ${name}(?: extends (\\w+))? \\{\\n(.*?)^\\}`, "ms"),
+    new RegExp(`^export (?:interface|class) ${name}(?:<[^>]*>)?(?: extends (\\w+))? \\{\\n(.*?)^\\}`, "ms"),
   );
   assert.ok(found, `client.d.ts declares no ${name}`);
   const [, above, body] = found;
@@ -43,6 +43,7 @@ const options = {
   Options: (given) => client.connect("http://node", given),
   QueryOptions: (given) => db.query("q", {}, given),
   MutateOptions: (given) => db.mutate("m", {}, given),
+  ActionOptions: (given) => db.action("a", {}, given),
   WorkOptions: (given) => db.work("q", nothing, given),
   WatchOptions: (given) => db.watch("q", {}, nothing, given),
 };

@@ -1,18 +1,19 @@
 import assert from "node:assert/strict";
-import { execFileSync, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { test } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { start } from "../../sdk/testing.js";
 import { project } from "./project.mjs";
 
 const ENTRY = new URL("clock.js", import.meta.url);
+const MAIL = new URL("mail.js", import.meta.url);
 const HOUR = 3_600_000;
 
 test("advance runs each timer and cron occurrence at its due time, in every partition", async (t) => {
   const app = await start(ENTRY);
   t.after(app.stop);
-  execFileSync("flower", ["partition", "create", "acme"], { env: { ...process.env, FLOWER_ADMIN_URL: app.adminUrl } });
-  for (const client of [app.client.partition("acme"), app.client]) {
+  for (const client of [await app.createPartition("acme"), app.client]) {
     const began = app.now;
     // In the second round the clock is beyond the lifetime of an idempotency key.
     await client.mutate("arm");
@@ -47,6 +48,51 @@ test("as gives clients for end users, which outlive their first token", async (t
   await assert.rejects(alice.mutate("arm"), { code: "forbidden" });
   await app.advance(48 * HOUR);
   assert.deepEqual(await alice.query("me"), ["alice", "editor"]);
+});
+
+test("actions reach only the fetch mock, and read the given variables", async (t) => {
+  await assert.rejects(start(MAIL), /MAIL_KEY; pass it in the variables option/);
+  const app = await start(MAIL, { variables: { MAIL_KEY: "one\n'1'" } });
+  t.after(app.stop);
+  const send = () => app.client.action("send", { to: "ann" });
+  await assert.rejects(send(), /POST https:\/\/mail\.invalid\/send\?to=ann is not mocked/);
+  app.mockFetch(() => assert.fail("broken on purpose"));
+  await assert.rejects(send(), /failed in its mock: broken on purpose/);
+
+  app.mockFetch(async (request) => Response.json([request.method, request.url, request.headers.get("x-to"), await request.text()]));
+  assert.deepEqual(await send(), ["POST", "https://mail.invalid/send?to=ann", "ann", "one\n'1'"]);
+  app.setVariables({ MAIL_KEY: "two" });
+  assert.equal((await send())[3], "two");
+  app.setVariables({ MAIL_KEY: undefined });
+  await assert.rejects(send(), { code: "missing-variable" });
+  assert.throws(() => app.setVariables({ "../up": "x" }), /expected a name/);
+});
+
+test("advance runs scheduled actions and their retries", async (t) => {
+  const requests = [];
+  const fetch = async ({ url }) => {
+    await setTimeout(50);
+    return Response.json(url, { status: requests.push(url) < 3 ? 503 : 200 });
+  };
+  const app = await start(MAIL, { variables: { MAIL_KEY: "key" }, fetch });
+  t.after(app.stop);
+  const acme = await app.createPartition("acme");
+  await acme.mutate("invite", { to: "ann" });
+  await app.advance(0);
+  assert.deepEqual([requests.length, await acme.query("sent")], [1, []]);
+  await app.advance(HOUR);
+  assert.deepEqual([requests.length, await acme.query("sent")], [3, ["ann"]]);
+});
+
+test("endpoint sends a request to a partition", async (t) => {
+  const app = await start(MAIL, { variables: { MAIL_KEY: "key" } });
+  t.after(app.stop);
+  await assert.rejects(app.createPartition("Not valid"), /cannot create partition/);
+  await app.createPartition("acme");
+  const headers = { authorization: `Bearer ${await app.token({ sub: "ann", partition: "acme" })}` };
+  const response = await app.endpoint("whoami/a?b", { partition: "acme", method: "PUT", headers, body: "c" });
+  assert.deepEqual(await response.json(), ["acme", "ann", `${app.url}/v1/p/acme/http/whoami/a?b`, "c"]);
+  assert.deepEqual((await (await app.endpoint("whoami", { headers })).json()).slice(0, 2), ["_", null]);
 });
 
 test("crypto does not repeat across isolates or nodes", async (t) => {
