@@ -1,0 +1,99 @@
+// The application of actions.mjs. SERVICE is the URL of the test's mock.
+import { action, endpoint, fault, mutation, query, secret, t, table, variable } from "@flower/sdk";
+
+const service = variable("SERVICE");
+const apiKey = secret("API_KEY");
+const spare = secret("SPARE", { optional: true });
+const region = variable("REGION", { default: "eu" });
+
+const args = { tag: t.text() };
+table("marks", { ...args, attempt: t.int().optional() }, { indexes: { byTag: ["tag"] } });
+
+export const mark = mutation((tx, row) => tx.marks.insert(row));
+export const markInternally = mutation({ args, internal: true, errors: { refused: 409 } }, (tx, { tag }) => {
+  if (tag === "refused") throw fault("refused", { data: { tag } });
+  tx.marks.insert({ tag });
+  return tx.caller.kind;
+});
+export const marks = query({ args }, (db, where) => db.marks.byTag.range(where).all().map(({ attempt }) => attempt ?? 0));
+
+// Calls
+
+const whoami = (ctx) => [ctx.caller.kind, ctx.caller.id];
+export const forAnyone = action({ allow: "anyone" }, whoami);
+export const forUsers = action({ allow: "users" }, whoami);
+export const forOwner = action({ args: { owner: t.text() }, allow: (caller, { owner }) => caller.id === owner }, whoami);
+export const forBackends = action(whoami);
+export const forNobody = action({ internal: true }, whoami);
+
+export const markAndRead = action({ args, allow: "users", errors: { refused: 409 } }, async (ctx, { tag }) => [
+  await ctx.mutation(markInternally, { tag }),
+  await ctx.query(marks, { tag }),
+]);
+export const forgetful = action((ctx) => void ctx.mutation(mark, { tag: "forgotten" }));
+
+async function request(_, { url, abortMs, size, ...init }) {
+  try {
+    const [signal, body] = [abortMs && AbortSignal.timeout(abortMs), size ? "x".repeat(size) : init.body];
+    const response = await fetch(url, { ...init, body, signal });
+    return { status: response.status, url: response.url, text: await response.text() };
+  } catch (error) {
+    return { error: `${error.name}: ${error.message}` };
+  }
+}
+export const get = action(request);
+export const getBriefly = action({ timeoutMs: 1_000 }, request);
+
+// Jobs
+
+export const deliver = action({ args, internal: true, attempts: 3, backoffMs: 10 }, async (ctx, { tag }) => {
+  const { id, attempt } = ctx.job;
+  const row = await ctx.mutation(mark, { tag, attempt });
+  const response = await fetch(`${service.get(ctx)}/${tag}`, { method: "POST", body: JSON.stringify({ id, attempt, row }) });
+  if (!response.ok) throw new Error(`status ${response.status} with the key ${apiKey.get(ctx)}`);
+  for (const key of ["a", "b"]) await ctx.mutation(mark, { tag: `${tag} done`, attempt }, { key });
+});
+export const order = mutation({ errors: { refused: 409 } }, (tx, { tag, refuse, afterMs }) => {
+  const id = deliver.schedule(tx, { tag }, { key: tag, afterMs });
+  if (refuse) throw fault("refused");
+  return id;
+});
+export const cancel = mutation((tx, { tag }) => deliver.cancel(tx, tag));
+export const job = query((db, { tag }) => deliver.get(db, tag));
+
+// Partitions
+
+async function signUp(ctx, { team }) {
+  const isNew = await ctx.createPartition(team, { quota: { watches: 7 } });
+  if (isNew) await ctx.mutation(mark, { tag: "owner" }, { partition: team });
+  return isNew;
+}
+export const signUpWithRight = action({ allow: "users", managesPartitions: true }, signUp);
+export const signUpWithoutRight = action((ctx, given) => signUp(ctx, given).catch(({ name, code }) => [name, code]));
+export const peek = action((ctx, { partition }) => ctx.query(marks, { tag: "owner" }, { partition }).catch(({ code }) => code));
+
+// Endpoints
+
+export const echo = endpoint(async (ctx, request) => {
+  const { method, url, headers } = request;
+  const seen = JSON.stringify({ method, url, partition: ctx.partition, caller: ctx.caller.kind, headers: Object.fromEntries(headers) });
+  const own = [["x-seen", seen], ["set-cookie", "a=1"], ["set-cookie", "b=2"]];
+  return new Response(await request.arrayBuffer(), { status: 201, headers: own });
+});
+export const page = endpoint(() => new Response("<script>1</script>", { headers: { "content-type": "text/html" } }));
+export const hook = endpoint(async (ctx, request) => Response.json(await ctx.mutation(mark, { tag: "hook" }, { key: await request.text() })));
+export const broken = endpoint(() => {
+  throw new Error("broken on purpose");
+});
+export const stuck = endpoint({ timeoutMs: 200 }, () => new Promise((resolve) => setTimeout(resolve, 60_000)));
+
+// Secrets
+
+export const settings = action((ctx) => [apiKey.get(ctx), spare.get(ctx) ?? null, region.get(ctx)]);
+export const readInQuery = query((db) => apiKey.get(db));
+export const leak = action({ errors: { leaked: 400 } }, (ctx, { asFault }) => {
+  const key = apiKey.get(ctx);
+  const text = `leaked ${key} ${JSON.stringify({ key })} ${encodeURIComponent(key)}`;
+  console.log(text);
+  throw asFault ? fault("leaked", { message: text, data: { [key]: key } }) : new Error(text);
+});

@@ -1,0 +1,123 @@
+// Nodes and a mock service for actions.mjs, all on loopback.
+
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
+import { promisify } from "node:util";
+import { connect } from "../../sdk/client/client.js";
+import { freePorts, until } from "../client/dev-cluster.mjs";
+import { project } from "./project.mjs";
+
+// The time limit of a call must not depend on the test machine's load.
+const ENV = { ...process.env, FLOWER_LIMIT_WALL_MS: "10000" };
+
+const reserved = new Set();
+
+/** The first of `count` free ports, which no other node of this test is about to take. */
+function reservePorts(count) {
+  return until(async () => {
+    const first = await freePorts(9_500, count);
+    return !reserved.has(first) && reserved.add(first) && first;
+  });
+}
+
+export const source = (file) => readFileSync(new URL(file, import.meta.url), "utf8");
+
+/** A server that records the requests for each path, and passes them to that path's route. */
+export async function mockService(t) {
+  const [routes, log] = [new Map(), []];
+  const server = createServer(async (request, response) => {
+    const { url: path, method, headers } = request;
+    const received = { path, method, headers, body: await text(request), response };
+    log.push(received);
+    routes.get(path)?.(response, received);
+  });
+  server.keepAliveTimeout = 0;
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => server.close().closeAllConnections());
+  return {
+    url: `http://127.0.0.1:${server.address().port}`,
+    /** A path without a route gets no response until the test sends one. */
+    route: (path, handler) => routes.set(path, handler),
+    received: (path) => log.filter((request) => request.path === path),
+  };
+}
+
+/** Starts `flower`, and stops it after the test. `output` has everything that it has printed. */
+function launch(t, args, env) {
+  const child = spawn("flower", args, { env: { ...ENV, ...env }, stdio: ["ignore", "pipe", "pipe"] });
+  const [closed, running] = [once(child, "close"), { child, output: "" }];
+  for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (running.output += chunk));
+  process.on("exit", () => child.kill());
+  t.after(() => child.kill() && closed);
+  return running;
+}
+
+/** Returns a function that runs a `flower` command against a node and returns its output. */
+function commands({ url, adminUrl }, env) {
+  const options = { env: { ...process.env, FLOWER_URL: url, FLOWER_ADMIN_URL: adminUrl, ...env } };
+  return async (...args) => (await promisify(execFile)("flower", args, options)).stdout;
+}
+
+function client(t, url, options) {
+  const db = connect(url, options);
+  t.after(() => db.close());
+  return db;
+}
+
+/** Runs `flower dev` on actions-app.js until its first deployment has succeeded or failed. */
+export async function dev(t, dotenv, ...flags) {
+  const cleanups = [];
+  // The node must stop before its directory is removed.
+  const files = project({ after: (run) => cleanups.push(run) }, { "app.js": source("actions-app.js"), ".env": dotenv }, { packages: false });
+  const port = await reservePorts(15);
+  const running = launch(t, ["--output=json", "dev", files.path("app.js"), `--data=${files.path("data")}`, `--port=${port}`, ...flags]);
+  t.after(() => cleanups.map((run) => run()));
+  const events = [];
+  createInterface(running.child.stdout).on("line", (line) => events.push(JSON.parse(line)));
+  const named = (name) => events.filter(({ event }) => event === name);
+  await until(() => {
+    if (running.child.exitCode !== null) throw new Error(running.output);
+    return named("deployed")[0] ?? named("refused")[0];
+  });
+  const [{ url, adminUrl }] = named("started");
+  return {
+    url,
+    adminUrl,
+    files,
+    named,
+    output: () => running.output,
+    flower: commands({ url, adminUrl }),
+    db: client(t, url),
+    client: (options, urls = url) => client(t, urls, options),
+  };
+}
+
+/** Runs actions-app.js on a single `flower serve` node. */
+export async function serve(t, dotenv, env) {
+  const token = (name) => `${name}-${"0123456789abcdef".repeat(2)}`;
+  const tokens = Object.fromEntries(["client", "admin", "peer"].map((name) => [`auth/${name}`, token(name)]));
+  const cleanups = [];
+  const { path, write } = project({ after: (run) => cleanups.push(run) }, { "app.js": source("actions-app.js"), ".env": dotenv, ...tokens }, { packages: false });
+  const port = await reservePorts(3);
+  const [url, address, adminUrl] = [`http://127.0.0.1:${port}`, `127.0.0.1:${port + 1}`, `http://127.0.0.1:${port + 2}`];
+  const flags = `--listen=127.0.0.1 --advertise=${address} --client-port=${port} --peer-port=${port + 1} --admin-port=${port + 2}`;
+  const shared = { FLOWER_AUTH_DIR: path("auth") };
+  const own = { FLOWER_APP_ENV: path(".env"), FLOWER_MEMORY_LIMIT_BYTES: "512Mi" };
+  launch(t, ["serve", `--data=${path("data")}`, ...flags.split(" ")], { ...shared, ...own, ...env });
+  t.after(() => cleanups.map((run) => run()));
+  const admin = (route, body) =>
+    until(async () => {
+      const request = { headers: { authorization: `Bearer ${token("admin")}` }, ...(body && { method: "POST", body: JSON.stringify(body) }) };
+      const response = await fetch(`${adminUrl}/v1/admin/${route}`, request).catch(() => null);
+      return response?.ok && response.json();
+    });
+  await admin("bootstrap", { member: (await admin("identity")).member, fence: {}, address, cluster: "test", group: 0, size: 1 });
+  await admin("formed", {});
+  await until(async () => (await admin("report")).ready);
+  await commands({ url, adminUrl }, shared)("deploy", path("app.js"));
+  return { url, write, db: client(t, url, { token: token("client") }) };
+}
