@@ -1,0 +1,59 @@
+// The tracker example on `flower dev` with two groups. tracker/cluster.test.mjs runs it on Kubernetes.
+import assert from "node:assert/strict";
+import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { test } from "node:test";
+import { eventually, startDev } from "./support.mjs";
+import { startChat } from "./tracker/chat.mjs";
+import { buildProject } from "./tracker/project.mjs";
+import { startProvider } from "./tracker/provider.mjs";
+import { runScenario, SECRETS, step } from "./tracker/scenario.mjs";
+import { article, button, shows, startVisitors } from "./tracker/users.mjs";
+
+/** Teams that exist before the current release is deployed, one in each group. */
+const EARLIER = ["hooli", "initech"];
+
+test("tracker", async (t) => {
+  const [{ cwd, run }, provider, chat] = await Promise.all([buildProject(), startProvider(t), startChat(t)]);
+  const settings = { OIDC_ISSUER: provider.issuer, NOTIFY_URL: chat.url };
+  function configure(values) {
+    const lines = Object.entries(Object.assign(settings, values)).map(([name, value]) => `${name}=${value}\n`);
+    writeFileSync(join(cwd, ".env"), lines.join(""));
+  }
+  configure(SECRETS);
+  const entry = join(cwd, "app/index.ts");
+  const current = readFileSync(entry);
+  copyFileSync(new URL("tracker/earlier.js", import.meta.url), entry);
+  const env = { FLOWER_JWT_ISSUER: provider.issuer, FLOWER_JWT_AUDIENCE: "tracker", FLOWER_JWT_JWKS_URL: provider.jwksUrl };
+  const { url, adminUrl, nodes, stop } = await startDev("app/index.ts", { cwd, env, groups: 2 });
+  t.after(stop);
+  const flower = (...args) => run("env", `FLOWER_URL=${url}`, `FLOWER_ADMIN_URL=${adminUrl}`, "flower", ...args);
+  const visitors = await startVisitors(t, url);
+
+  await step(t, "a deployment renames a field in every partition", async () => {
+    for (const [group, team] of EARLIER.entries()) {
+      await flower("partition", "create", team, `--group=${group}`);
+      await flower("call", "add", JSON.stringify({ title: "Old", body: `Printers at ${team}` }), `--partition=${team}`);
+    }
+    writeFileSync(entry, current);
+    for (const team of EARLIER) {
+      const found = await eventually(() => flower("query", "issues", '{"search": "printer"}', `--partition=${team}`));
+      assert.deepEqual(JSON.parse(found).rows.map(({ description }) => description), [`Printers at ${team}`]);
+    }
+    await flower("migrations", "--wait");
+  });
+
+  const nodeUrls = () => nodes.map((node) => node.url);
+  await runScenario(t, { url, nodeUrls, flower, visitors, chat, setSecrets: configure, patiently: eventually });
+
+  await step(t, "without a provider, the page signs in with test tokens", async () => {
+    configure({ OIDC_ISSUER: "" });
+    const page = await visitors.visit();
+    page.once("dialog", (dialog) => dialog.accept("erin@initech"));
+    await button(page, "Sign in").click();
+    await button(page, "Create team initech").click();
+    await shows(page, ["Old"]);
+    await article(page, "Old").getByText("Printers at initech").waitFor();
+  });
+  assert.deepEqual(visitors.errors(), []);
+});

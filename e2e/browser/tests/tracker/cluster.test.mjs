@@ -1,0 +1,137 @@
+// The tracker example on Kubernetes, from its own manifest. The cluster test `tracker` runs this with:
+//   KUBECONFIG, NAMESPACE   the cluster, and an empty namespace
+//   GATEWAY                 this computer's address for the pods
+//   PATH                    with kubectl and kubectl-flower
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+import { connect, createServer } from "node:net";
+import { join } from "node:path";
+import { pipeline } from "node:stream";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { requireTool } from "../support.mjs";
+import { startChat } from "./chat.mjs";
+import { buildProject } from "./project.mjs";
+import { startProvider } from "./provider.mjs";
+import { failedNotifications, runScenario, SECRETS, step } from "./scenario.mjs";
+import { call, openIssue, startVisitors } from "./users.mjs";
+
+const { NAMESPACE, GATEWAY } = process.env;
+assert.ok(NAMESPACE && GATEWAY && process.env.KUBECONFIG, "the cluster test `tracker` runs this file");
+const CLIENT_PORT = 7700;
+const PODS = 6;
+
+/** Like `eventually`, with time for a rolling restart or for the kubelet to deliver a Secret. */
+async function patiently(check) {
+  const deadline = Date.now() + 300_000;
+  while (true) {
+    try {
+      return await check();
+    } catch (error) {
+      if (Date.now() > deadline) throw error;
+      await sleep(2_000);
+    }
+  }
+}
+
+/** Forwards a loopback port to the Service: a page can use PKCE only there or with TLS. */
+async function forward(t, address) {
+  const sockets = [];
+  const server = createServer((socket) => {
+    sockets.push(socket);
+    pipeline(socket, connect(CLIENT_PORT, address), socket, () => socket.destroy());
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  t.after(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  return `http://127.0.0.1:${server.address().port}`;
+}
+
+/** The example's manifest, with the test's servers and small volumes. */
+function manifest(cwd, { issuer, jwksUrl }, chat) {
+  const documents = requireTool("yaml").parseAllDocuments(readFileSync(join(cwd, "cluster.yaml"), "utf8"));
+  const [settings, cluster] = documents.map((document) => document.toJS());
+  Object.assign(settings.data, { OIDC_ISSUER: issuer, NOTIFY_URL: chat.url });
+  Object.assign(cluster.spec.endUsers.jwt, { issuer, jwksUrl });
+  Object.assign(cluster.spec, { storage: { size: "400Mi" }, volumeClaims: { whenDeleted: "Delete" } });
+  return { settings, cluster };
+}
+
+function tools({ cwd, run }) {
+  const kubectl = (...args) => run("kubectl", `--namespace=${NAMESPACE}`, ...args);
+  const get = async (...args) => JSON.parse(await kubectl("get", ...args, "--output=json"));
+  function apply(object) {
+    writeFileSync(join(cwd, "object.json"), JSON.stringify(object));
+    return kubectl("apply", "--filename=object.json");
+  }
+  const pods = async () => (await get("pods", "--selector=flowerdb.dev/cluster=tracker")).items;
+  async function condition(type) {
+    const { metadata, status } = await get("flowercluster", "tracker");
+    assert.equal(status.observedGeneration, metadata.generation);
+    return status.conditions.find((one) => one.type === type);
+  }
+  return {
+    kubectl,
+    get,
+    apply,
+    pods,
+    condition,
+    holds: (type) => patiently(async () => assert.match(JSON.stringify(await condition(type)), /"status":"True"/)),
+    flower: (verb, ...args) => run("kubectl", "flower", `--namespace=${NAMESPACE}`, verb, "tracker", ...args),
+    setSecrets: (stringData) => apply({ apiVersion: "v1", kind: "Secret", metadata: { name: "tracker-secrets" }, stringData }),
+    nodeUrls: async () => (await pods()).map(({ status }) => `http://${status.podIP}:${CLIENT_PORT}`),
+    containers: async () => (await pods()).map(({ status }) => status.containerStatuses[0].containerID),
+  };
+}
+
+test("tracker on Kubernetes", async (t) => {
+  const [project, provider, chat] = await Promise.all([buildProject(), startProvider(t, GATEWAY), startChat(t, GATEWAY)]);
+  const { kubectl, get, apply, pods, condition, holds, flower, setSecrets, nodeUrls, containers } = tools(project);
+  const { settings, cluster } = manifest(project.cwd, provider, chat);
+  const withMock = structuredClone(cluster);
+  withMock.spec.app.egress.allow.push(GATEWAY);
+
+  await step(t, "AppDeployed names a missing key, until the Secret has it", async () => {
+    await kubectl("create", "configmap", "tracker-app", "--from-file=dist/app.js");
+    await setSecrets({ WEBHOOK_SECRET: SECRETS.WEBHOOK_SECRET });
+    await apply(settings);
+    await apply(withMock);
+    await patiently(async () => assert.match((await condition("AppDeployed")).message, /a value for NOTIFY_TOKEN;/));
+    assert.equal((await condition("AppDeployed")).status, "False");
+    await setSecrets(SECRETS);
+    for (const type of ["AppDeployed", "Ready"]) await holds(type);
+    assert.equal((await pods()).length, PODS);
+  });
+
+  await step(t, "every pod gets the key", async () => {
+    for (const group of [0, 1]) {
+      await flower("partition", "create", `probe-${group}`, `--group=${group}`);
+      for (const node of await nodeUrls()) {
+        await patiently(async () => assert.equal((await call(node, `probe-${group}/http/web/config.json`)).status, 200));
+      }
+    }
+  });
+
+  const started = await containers();
+  const url = await forward(t, (await get("service", "tracker")).spec.clusterIP);
+  const visitors = await startVisitors(t, url);
+  const site = { url, nodeUrls, flower, visitors, chat, setSecrets, patiently };
+  const { alice, carol } = await runScenario(t, site);
+  await step(t, "the rotation restarted no pod", async () => assert.deepEqual(await containers(), started));
+  assert.deepEqual(visitors.errors(), []);
+
+  await step(t, "the mock is refused once spec.app.egress.allow does not list it", async () => {
+    await apply(cluster);
+    await patiently(async () => assert.equal((await containers()).filter((id) => id && !started.includes(id)).length, PODS));
+    await holds("Ready");
+    for (const page of [alice, carol]) await openIssue(page, "Not sent");
+    await patiently(async () => {
+      const refused = (await failedNotifications(site)).filter(({ error }) => error.message.includes("egress.allow"));
+      assert.deepEqual([...new Set(refused.map(({ partition }) => partition))].toSorted(), ["acme", "globex"]);
+    });
+    assert.deepEqual(chat.about("Not sent"), []);
+  });
+});

@@ -1,0 +1,61 @@
+// What a person does on the tracker's page, and what a program does with its endpoints.
+import assert from "node:assert/strict";
+import { createHmac } from "node:crypto";
+import { eventually, openPage, startBrowser } from "../support.mjs";
+
+export const button = (scope, name) => scope.getByRole("button", { name, exact: true });
+export const article = (page, title) => page.locator("article").filter({ has: page.getByRole("heading", { name: title }) });
+export const shows = (page, titles) =>
+  eventually(async () => assert.deepEqual(await page.locator("main[aria-busy=false] h2").allTextContents(), titles));
+
+/** Starts Chromium. `errors()` lists those of all its pages. */
+export async function startVisitors(t, url) {
+  const browser = await startBrowser();
+  t.after(() => browser.close());
+  const tabs = [];
+  async function visit() {
+    const tab = await openPage(browser);
+    tabs.push(tab);
+    await tab.page.goto(`${url}/v1/p/_/http/web`);
+    return tab.page;
+  }
+  async function signIn(account) {
+    const page = await visit();
+    await button(page, "Sign in").click();
+    await page.getByLabel("Account").fill(account);
+    await page.keyboard.press("Enter");
+    await button(page, "Sign out").waitFor();
+    return page;
+  }
+  return { visit, signIn, errors: () => tabs.flatMap(({ errors }) => errors) };
+}
+
+/** The access token that the provider gave to a page. */
+export const tokenOf = (page) =>
+  page.evaluate(() => JSON.parse(Object.entries(sessionStorage).find(([key]) => key.startsWith("oidc.user:"))[1]).access_token);
+
+export async function openIssue(page, title, description = "") {
+  await page.getByLabel("Title").fill(title);
+  await page.getByLabel("Description").fill(description);
+  await button(page, "Open issue").click();
+  await eventually(async () => assert.equal(await page.getByLabel("Title").inputValue(), ""));
+}
+
+/** Calls an endpoint, such as `acme/http/api/issues`: with POST if there is a body. */
+export async function call(url, path, { token, body, headers } = {}) {
+  const response = await fetch(`${url}/v1/p/${path}`, {
+    method: body === undefined ? "GET" : "POST",
+    headers: { ...(token && { authorization: `Bearer ${token}` }), ...headers },
+    body: typeof body === "object" ? JSON.stringify(body) : body,
+    signal: AbortSignal.timeout(60_000),
+  });
+  return { status: response.status, body: await response.json() };
+}
+
+export const hmac = (key, text) => createHmac("sha256", key).update(text).digest("hex");
+
+/** Sends a signed webhook. The indentation would break the signature if a node encoded the body anew. */
+export function deliver(url, team, key, event) {
+  const body = typeof event === "string" ? event : JSON.stringify(event, null, 3);
+  return call(url, `${team}/http/webhook`, { body, headers: { "x-signature": `sha256=${hmac(key, body)}` } });
+}
