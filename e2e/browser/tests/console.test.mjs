@@ -41,6 +41,20 @@ async function confirm(page, name) {
   await page.getByRole("dialog").waitFor({ state: "detached" });
 }
 
+async function addFilter(page, name, operator, value) {
+  await field(page, "Filter field").selectOption(name);
+  await field(page, "Filter operator").selectOption(operator);
+  if (value !== undefined) await field(page, "Filter value").fill(value);
+  await button(page, "Add filter").click();
+}
+
+async function filterLogs(page, label, value) {
+  await field(page, label).fill(value);
+  await field(page, label).press("Enter");
+}
+
+const calls = (page, text) => region(page, "Calls").getByRole("listitem").filter({ hasText: text });
+
 /** A client of the admin API. It repeats retryable requests, which a loaded cluster can cause. */
 function client(adminUrl, headers) {
   async function admin(path, body) {
@@ -235,6 +249,106 @@ test("flower dev", async (t) => {
     await row(page, "New Year").waitFor();
   });
 
+  await t.test("rows are filtered by each kind of value, and stay live", async () => {
+    const insert = (row) => ({ op: "insert", row: { plan: "pro", credit: 10, since: 0, ...row } });
+    const writes = [insert({ name: "Alan", tags: ["vip"] }), insert({ name: "Alonzo", tags: ["new"], credit: 9 })];
+    await mutate("__tables.write", { table: "customers", writes });
+    const names = (...expected) => eventually(async () => assert.deepEqual(await page.locator("tbody td:nth-child(2)").allTextContents(), expected));
+    for (const [filter, expected] of [
+      [["name", "contains", "ONZ"], ["Alonzo"]],
+      [["tags", "contains", "vip"], ["Alan"]],
+      [["since", "<", "1970-01-01T00:00:01Z"], ["Alonzo", "Alan"]],
+      [["note", "is present"], ["Barbara L.", MARKUP]],
+      [["name", "=", MARKUP], [MARKUP, MARKUP]],
+    ]) {
+      await addFilter(page, ...filter);
+      await names(...expected);
+      assert.equal(await page.locator("main img").count(), 0);
+      await button(page, `Remove filter ${filter.join(" ")}`).click();
+      await row(page, "Grace").waitFor();
+    }
+    await addFilter(page, "credit", "≥", "many");
+    await expectText(page.getByRole("alert"), /credit must be an integer/);
+    await addFilter(page, "credit", "≥", "10");
+    await addFilter(page, "plan", "=", "pro");
+    await names("Alan", "Barbara L.");
+    await mutate("__tables.write", { table: "customers", writes: [insert({ name: "Kurt" })] });
+    await names("Kurt", "Alan", "Barbara L.");
+    await screenshot(page, "filters");
+  });
+
+  await t.test("a filter continues through a large table", async () => {
+    const writes = Array.from({ length: 2500 }, () => ({ op: "insert", row: { customer: mallory, cents: 1000 } }));
+    await mutate("__tables.write", { table: "orders", writes });
+    await visit(page, "Tables", "orders");
+    await addFilter(page, "cents", "=", "170");
+    await expectText(region(page, "Rows"), /No matching rows.*More rows may match/s);
+    await button(page, "Next").click();
+    await expectText(row(page, ada), /170/);
+    assert.ok(await button(page, "Next").isDisabled());
+  });
+
+  await t.test("queries, mutations and actions run as a user", async () => {
+    const user = "zoë <b>100%</b>";
+    const result = region(page, "Result");
+    const shows = (value) => eventually(async () => assert.deepEqual(JSON.parse(await result.locator("pre").innerText()), value));
+    await visit(page, "Functions", "whoami");
+    await shows(["service", null, null]);
+    await page.getByText("Run as a user").click();
+    await field(page, "Other claims").fill('{"role": "clerk"}');
+    await button(page, "Run query").click();
+    await expectText(result, /Enter a user id/);
+    await field(page, "User id").fill(user);
+    await button(page, "Run query").click();
+    await shows(["user", user, "clerk"]);
+    await expectText(result, /as zoë <b>/);
+    await screenshot(page, "as-user");
+
+    await visit(page, "Functions", "broken");
+    await expectText(result, /forbidden/);
+    await visit(page, "Functions", "approve");
+    for (const [claims, outcome] of [["{", /Other claims is not valid JSON/], ["", /forbidden/], ['{"role": "manager"}', /approved by zoë/]]) {
+      await field(page, "Other claims").fill(claims);
+      await button(page, "Run mutation").click();
+      await expectText(result, outcome);
+    }
+
+    await visit(page, "Functions", "enrol");
+    await field(page, "Other claims").fill("");
+    for (const [id, name] of [[user, user], ["", "nobody"]]) {
+      await field(page, "User id").fill(id);
+      await button(page, "Run action").click();
+      await expectText(result, /Finished/);
+      assert.equal((await query("customer", { id: JSON.parse(await result.locator("pre").innerText()) })).name, name);
+    }
+  });
+
+  await t.test("the logs show calls as text, and can be filtered and paused", async () => {
+    await mutate("announce", { text: MARKUP });
+    await visit(page, "Logs");
+    await expectText(calls(page, "announce"), /mutation\s+announce\s+ok.*warn: <img src=x/s);
+    await expectText(calls(page, "fault:no-credit"), /placeOrder.*<img src=x.* has no credit/s);
+    assert.equal(await page.locator("main :is(img, pre b)").count(), 0);
+    await mutate("setCredit", { customer: ada, credit: 6001 });
+    await calls(page, "setCredit").first().waitFor();
+    await screenshot(page, "logs");
+
+    await field(page, "Only failures").check();
+    await calls(page, "fault:no-credit").waitFor();
+    assert.equal(await calls(page, "announce").count(), 0);
+    await visit(page, "Functions", "announce");
+    await page.getByRole("link", { name: "Show its calls" }).click();
+    await counts(calls(page, ""), 1);
+    await field(page, "Pause").check();
+    await mutate("announce", { text: "second" });
+    await expectText(region(page, "Calls"), /Paused/);
+    assert.equal(await calls(page, "").count(), 1);
+    await field(page, "Pause").uncheck();
+    await expectText(calls(page, "").first(), /second/);
+    await filterLogs(page, "Only this function", "a&b");
+    await expectText(region(page, "Calls"), /No calls/);
+  });
+
   await t.test("a staged bundle is activated and rolled back", async () => {
     const first = (await admin("deployments")).active;
     const source = `${readFileSync(APP, "utf8")}\nexport const hello = query({ args: {} }, () => "hello");`;
@@ -325,6 +439,30 @@ test("two groups", async (t) => {
     await expectText(page.locator(".cell pre"), /^77$/);
     await visit(page, "Deployments");
     await expectText(row(region(page, "Partitions"), "acme"), /acme\s+1\s+active/);
+  });
+
+  await t.test("a function runs as a user in another group", async () => {
+    await visit(page, "Functions", "whoami");
+    await page.getByText("Run as a user").click();
+    await field(page, "User id").fill("wile");
+    await button(page, "Run query").click();
+    await expectText(region(page, "Result"), /"user",\s+"wile"/);
+    await visit(page, "Functions", "enrol");
+    await button(page, "Run action").click();
+    await expectText(region(page, "Result"), /Finished/);
+    await visit(page, "Tables", "customers");
+    await row(page, /wile/).waitFor();
+  });
+
+  await t.test("the logs cover both groups, or one partition", async () => {
+    await mutate("announce", { text: "from the default partition" });
+    await mutate("announce", { text: "from a tenant" }, "acme");
+    await visit(page, "Logs");
+    await expectText(calls(page, "from a tenant"), /acme.*g1-\d/s);
+    assert.equal(await calls(page, "from the default").count(), 0);
+    await filterLogs(page, "Only this partition", "");
+    await expectText(calls(page, "from the default"), /g0-\d/);
+    assert.equal(await calls(page, "from a tenant").count(), 1);
   });
 
   await t.test("each group takes a snapshot and passes a drill", async () => {

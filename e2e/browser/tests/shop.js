@@ -1,5 +1,5 @@
 // The application of the console tests: something for each view.
-import { cron, derived, fault, mutation, query, queue, t, table, timer } from "@flower/sdk";
+import { action, cron, derived, fault, mutation, query, queue, t, table, timer } from "@flower/sdk";
 
 const customers = table("customers", {
   name: t.text(80),
@@ -36,6 +36,18 @@ cron("newYear", { schedule: "0 0 1 1 *" }, (tx) => {
 
 export const addCustomer = mutation({ args: { name: t.text(80), credit: t.int(0).optional() }, returns: t.id(customers) }, (tx, { name, credit }) =>
   tx.customers.insert({ name, plan: "free", credit: credit ?? 0, since: tx.now }),
+);
+
+export const announce = mutation({ args: { text: t.text() } }, (_tx, { text }) => {
+  console.warn(text);
+});
+
+export const whoami = query({ args: {}, allow: "users" }, (db) => [db.caller.kind, db.caller.id, db.caller.claims.role ?? null]);
+
+export const approve = mutation({ args: {}, allow: (caller) => caller.claims.role === "manager" }, (tx) => `approved by ${tx.caller.id}`);
+
+export const enrol = action({ args: { credit: t.int(0) }, allow: "users" }, async (ctx, { credit }) =>
+  ctx.mutation(addCustomer, { name: ctx.caller.id ?? "nobody", credit }),
 );
 
 export const setCredit = mutation({ args: { customer: t.id(customers), credit: t.int(0) } }, (tx, { customer, credit }) => {
