@@ -19,6 +19,7 @@ use super::{Failure, Output, PartitionTarget, admin_client::AdminClient, partiti
 const SHOWN_FAILURES: usize = 5;
 
 #[derive(Debug, Args)]
+#[command(mut_arg("partition", |arg| arg.help("The partition; all by default")))]
 pub(super) struct MigrationsArgs {
     /// Wait until every migration has finished, or one fails.
     #[arg(long)]
@@ -67,6 +68,7 @@ pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(
         let Some(running) = running.filter(|_| args.wait && !failed) else {
             show(&all, output)?;
             return match failed {
+                true if output == Output::Json => Err(Failure::already_reported()),
                 true => Err(Failure::refused(
                     "a migration has failed; fix it and deploy again, or fix the row",
                 )),

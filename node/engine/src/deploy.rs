@@ -27,6 +27,7 @@ pub use duplicates::DuplicateSearch;
 pub use history::previous;
 pub use kept::{Inputs, inputs};
 pub use layout::Layout;
+pub use migrations::retired_migrations;
 pub use page::{Evaluated, Hopeless, Page, PageEnd, PageError, PageTask, page};
 #[cfg(feature = "planted")]
 pub use planted::Planted;

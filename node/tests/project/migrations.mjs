@@ -101,6 +101,8 @@ test("migrations in four partitions of two groups", async (t) => {
 
   await t.test("a name runs once, and migrations run in order", async () => {
     await dev.deploy(app(TITLE));
+    await dev.flower("partition create late --group 1");
+    await dev.client.partition("late").mutate("fill", { from: 0, count: 1 });
     await dev.deploy(
       app(
         TITLE,
@@ -111,6 +113,7 @@ test("migrations in four partitions of two groups", async (t) => {
     );
     await dev.flower("migrations --wait");
     await expectRuns((n) => (n < 300 ? 12 : 2));
+    assert.deepEqual(await runs(dev, "late"), [2], "a partition created after its removal does not run it either");
   });
 
   await t.test("a migration can move rows to another table", async () => {

@@ -132,6 +132,7 @@ pub(super) async fn run(
         Output::Text => totals.iter().for_each(Total::print),
     }
     match totals.iter().any(|total| total.failed > 0) {
+        true if output == Output::Json => Err(Failure::already_reported()),
         true => Err(Failure::refused(
             "a migration would fail; nothing was written",
         )),

@@ -98,12 +98,15 @@ impl DryRun<'_> {
             .map_or(&[][..], |active| &active.manifest.migrations);
         let mut pending = Vec::new();
         for migration in &self.manifest.migrations {
-            let after = match migrations::read(&*self.view, &migration.name)? {
+            let (view, name) = (&*self.view, &migration.name);
+            let is_new = known.iter().all(|one| one.name != *name);
+            let progress = match is_new {
+                true => migrations::resumed(view, name)?,
+                false => migrations::read(view, name)?,
+            };
+            let after = match progress {
                 Some(progress) => progress.until.map(|_| progress.after),
-                None => known
-                    .iter()
-                    .all(|one| one.name != migration.name)
-                    .then(String::new),
+                None => is_new.then(String::new),
             };
             pending.extend(after.map(|after| (migration, after)));
         }

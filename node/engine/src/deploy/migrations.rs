@@ -1,7 +1,8 @@
 //! The progress records of migrations, and the effect of a deployment on them.
 //!
 //! A migration starts when a bundle that adds it becomes active, and covers the rows that exist at
-//! that revision. Its record outlives its declaration, so that no name runs twice.
+//! that revision. Its record outlives its declaration, and new partitions inherit it, so that no
+//! name runs twice. A rename is harmless to repeat, and starts over whenever it is added.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +21,8 @@ use crate::{
 
 /// The most rows in a batch.
 pub(crate) const BATCH: u64 = 128;
+/// The prefix of the name that the SDK gives to the migration of a renamed field.
+const RENAME: &str = "rename:";
 
 pub(crate) fn key(name: &str) -> Vec<u8> {
     [meta::MIGRATION, name.as_bytes()].concat()
@@ -38,6 +41,28 @@ pub(crate) fn decode(record: &[u8]) -> Result<Progress, ViewError> {
 pub(crate) fn read(view: &dyn View, name: &str) -> Result<Option<Progress>, ViewError> {
     let record = view.get(Space::Meta, &key(name))?;
     record.as_deref().map(decode).transpose()
+}
+
+/// The progress from which a migration continues when a bundle adds it.
+pub(crate) fn resumed(view: &dyn View, name: &str) -> Result<Option<Progress>, ViewError> {
+    Ok(read(view, name)?.filter(|_| !name.starts_with(RENAME)))
+}
+
+/// The migrations that earlier bundles declared and the active one does not.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn retired_migrations(view: &dyn View) -> Result<Vec<String>, ViewError> {
+    let mut names = all(view)?;
+    names.retain(|name, _| !name.starts_with(RENAME));
+    if !names.is_empty()
+        && let Some(active) = super::current(view)?
+    {
+        for migration in &active.manifest.migrations {
+            names.remove(&migration.name);
+        }
+    }
+    Ok(names.into_keys().collect())
 }
 
 /// All progress records, by name.
@@ -67,9 +92,9 @@ pub(super) fn changes(
 ) -> Result<Vec<String>, ViewError> {
     let mut lines = Vec::new();
     for Migration { name, table } in only_in(new, old) {
-        lines.push(match read(view, name)? {
+        lines.push(match resumed(view, name)? {
             Some(Progress { until: None, .. }) => {
-                format!("adds migration {name}, which does not run where it has run before")
+                format!("adds migration {name} again, which runs only where it had not finished; rows written since its removal need a migration with a new name")
             }
             _ => format!("runs migration {name} on {table}; follow it with `flower migrations`"),
         });
@@ -99,7 +124,11 @@ pub(super) fn activate(
     }
     for Migration { name, table } in &new.migrations {
         let is_new = old.migrations.iter().all(|other| other.name != *name);
-        match read(view, name)? {
+        let known = match is_new {
+            true => resumed(view, name)?,
+            false => read(view, name)?,
+        };
+        match known {
             None if is_new => {
                 let total = walk::rows_of(view, table)?;
                 let progress = Progress {

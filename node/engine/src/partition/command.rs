@@ -17,6 +17,7 @@ use super::{
 use crate::{
     CallError, PatchBuilder, Space, View, ViewError,
     data::{key::meta, partition::Partition},
+    deploy::migrations,
     limits::Drawn,
 };
 
@@ -66,6 +67,9 @@ pub enum Command {
     Succeed(String),
     /// Start the group's archive at this timeline.
     SetFirstTimeline(u32),
+    /// Like [`Change::Create`] with the application, at this epoch and above this revision. The
+    /// named migrations count as finished, because its rows start in their final form.
+    CreateMigrated(Partition, u64, Revision, Vec<String>),
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -147,6 +151,7 @@ impl Command {
             | Self::Inherit(_)
             | Self::Shrink(_)
             | Self::Succeed(_)
+            | Self::CreateMigrated(..)
             | Self::SetFirstTimeline(_) => FeatureLevel::TENANTS,
         }
     }
@@ -161,6 +166,7 @@ impl Command {
                     above: revision, ..
                 },
             )
+            | Self::CreateMigrated(.., revision, _)
             | Self::Restore(.., restore::Change::Seal { revision, .. }) => Floor {
                 revision: *revision,
                 ..Floor::default()
@@ -182,6 +188,32 @@ impl Step<'_> {
         if self.view.get(Space::Meta, meta::HISTORY)?.is_none() {
             let id = self.drawn.seed.to_be_bytes().to_vec();
             self.patch.put(Space::Meta, meta::HISTORY, id);
+        }
+        Ok(())
+    }
+
+    fn create_migrated(
+        &mut self,
+        partition: &Partition,
+        epoch: u64,
+        above: Revision,
+        names: &[String],
+    ) -> Result<(), CallError> {
+        let is_new = partition
+            .tenancy(self.view)?
+            .is_none_or(|old| old.epoch < epoch);
+        self.change(
+            partition,
+            epoch,
+            &Change::Create {
+                above,
+                deploy: true,
+            },
+        )?;
+        for name in names.iter().filter(|_| is_new) {
+            let key = partition.prefixed(Space::Meta, &migrations::key(name));
+            self.patch
+                .put(Space::Meta, key, migrations::encode(&Default::default()));
         }
         Ok(())
     }
@@ -210,7 +242,11 @@ pub fn execute(
         patch: PatchBuilder::new(),
     };
     match command {
-        Command::Reserve(partition, _) | Command::Change(partition, ..) if partition.is_root() => {
+        Command::Reserve(partition, _)
+        | Command::Change(partition, ..)
+        | Command::CreateMigrated(partition, ..)
+            if partition.is_root() =>
+        {
             return Err(conflict(
                 "partition '_' cannot be created, deleted or moved".into(),
             ));
@@ -247,6 +283,9 @@ pub fn execute(
         Command::ResetClock => {
             let now_ms = drawn.now_ms.to_be_bytes().to_vec();
             step.patch.put(Space::Meta, meta::STAMP, now_ms);
+        }
+        Command::CreateMigrated(partition, epoch, above, names) => {
+            step.create_migrated(partition, *epoch, *above, names)?
         }
         Command::Maintain(limit) => step.maintain(*limit)?,
         Command::Change(partition, epoch, change) => step.change(partition, *epoch, change)?,

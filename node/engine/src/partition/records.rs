@@ -3,11 +3,14 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
+use flower_api::features::FeatureLevel;
 use serde::{Deserialize, Serialize};
 
 use super::{canary, catalog::List, command::Step, owner_of, quota, restore};
 use crate::{
-    Direction, Space, View, ViewError, Write, data::partition::Partition, deploy::layout,
+    Direction, Space, View, ViewError, Write,
+    data::{key::meta, partition::Partition},
+    deploy::{self, layout},
     txn::receipt,
 };
 
@@ -104,12 +107,16 @@ impl Records {
         self.writes.is_empty()
     }
 
-    /// Whether the batch stores a record of a quota, a restore or a canary. Older releases would
-    /// ignore those.
+    /// Whether the batch stores a record of a quota, a restore, a canary or a migration, or a bundle
+    /// that needs their feature level. Older releases would ignore those.
     pub fn has_tenant_operations(&self) -> bool {
         let keys = [quota::KEY, restore::KEY, canary::KEY];
         let mut stored = self.writes.iter().filter(|write| write.value.is_some());
-        stored.any(|write| write.space == Space::Meta && keys.contains(&&write.key[..]))
+        let is_new = |key: &[u8]| keys.contains(&key) || key.starts_with(meta::MIGRATION);
+        let mut levels =
+            (self.bundles.iter()).flat_map(|(_, bundle)| deploy::feature_level(bundle));
+        stored.any(|write| write.space == Space::Meta && is_new(&write.key))
+            || levels.any(|level| level >= FeatureLevel::TENANTS)
     }
 
     fn is_full(&self) -> bool {

@@ -67,14 +67,7 @@ impl Placements<'_> {
                 let reserved = self
                     .reserve(&partition, call.group, &survey, deadline)
                     .await?;
-                let create = Command::Change(
-                    partition.clone(),
-                    reserved.epoch,
-                    Change::Create {
-                        above: reserved.above,
-                        deploy: !call.for_import,
-                    },
-                );
+                let create = creation(&partition, &reserved, !call.for_import, &survey);
                 let created = self.cluster.run_in(reserved.group, create, deadline).await;
                 if created
                     .as_ref()
@@ -379,5 +372,15 @@ fn placement(partition: Partition, group: GroupId, changed: bool) -> Placement {
         name: PartitionId(partition.into()),
         group,
         changed,
+    }
+}
+
+fn creation(partition: &Partition, at: &Reservation, deploy: bool, survey: &Survey) -> Command {
+    let responses = survey.responses.iter();
+    let retired = Vec::from_iter(responses.flat_map(|(_, found)| found.retired.clone()));
+    let (partition, above) = (partition.clone(), at.above);
+    match deploy && !retired.is_empty() {
+        true => Command::CreateMigrated(partition, at.epoch, above, retired),
+        false => Command::Change(partition, at.epoch, Change::Create { above, deploy }),
     }
 }

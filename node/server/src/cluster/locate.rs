@@ -33,6 +33,9 @@ pub(super) struct Inspection {
     /// Whether the group is being removed.
     #[serde(default)]
     pub closed: bool,
+    /// From the group of `_`, for an inspection: the migrations that the application no longer has.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retired: Vec<String>,
 }
 
 /// The responses of all groups.
@@ -142,6 +145,7 @@ impl Coordinator {
             partitions: self.group.stored(catalog::count(view))?,
             quota: self.group.stored(quota::of(view, partition.name()))?,
             closed: self.group.stored(removal::is_closed(view))?,
+            retired: Vec::new(),
         })
     }
 

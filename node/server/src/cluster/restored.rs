@@ -137,6 +137,7 @@ impl Registrar<'_> {
                         partitions: 0,
                         quota: Default::default(),
                         closed: false,
+                        retired: Vec::new(),
                     };
                     let survey = surveys.entry(partition).or_default();
                     survey.responses.push((*group, found));

@@ -287,8 +287,14 @@ impl Coordinator {
             Request::Locate(partition) if self.serves(partition)? => {
                 json!(self.inspect(&*self.group.consensus.view(), partition)?)
             }
-            Request::Inspect(partition) | Request::Locate(partition) => {
-                json!(self.inspect(&*fresh().await?, partition)?)
+            Request::Locate(partition) => json!(self.inspect(&*fresh().await?, partition)?),
+            Request::Inspect(partition) => {
+                let view = fresh().await?;
+                let mut found = self.inspect(&*view, partition)?;
+                found.retired = self
+                    .group
+                    .stored(flower_engine::deploy::retired_migrations(&*view))?;
+                json!(found)
             }
             Request::Status => json!(self.group_status(&*fresh().await?)?),
             Request::List(after) => json!(self.list_page(&*fresh().await?, after)?),
@@ -333,6 +339,7 @@ impl Coordinator {
 pub(super) async fn run(group: &Group, command: Arc<Command>, deadline: Mono) -> Result<()> {
     if let Command::Change(.., Change::Create { .. } | Change::Offer | Change::Receive(..))
     | Command::Restore(.., restore::Change::Begin(_) | restore::Change::Stage(..))
+    | Command::CreateMigrated(..)
     | Command::StartCanary(..) = *command
         && let Some(full) = group.storage_full()
     {
