@@ -19,6 +19,7 @@ mod meter;
 mod names;
 mod plain;
 mod promises;
+mod redactor;
 mod row;
 pub mod source_map;
 mod stack;

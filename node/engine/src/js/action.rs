@@ -3,7 +3,7 @@
 //! JavaScript is deterministic here, so those events rebuild an action's heap. A waiting action
 //! therefore needs none: its isolate may serve other actions, and replays the events afterwards.
 
-use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use flower_api::{
     access::Caller,
@@ -12,9 +12,9 @@ use flower_api::{
     wire::{Problem, code},
 };
 use serde_json::{Value, json};
-use url::form_urlencoded;
 
 use super::calls;
+pub use super::redactor::Redactor;
 use crate::{CallError, Limits};
 
 /// The size limit of a variable or a secret.
@@ -96,67 +96,6 @@ impl From<CallError> for Failed {
             CallError::Refused(problem) | CallError::Fault(problem) => problem,
             CallError::Storage(error) => crate::problem::internal(error.to_string()),
         }))
-    }
-}
-
-/// Replaces secrets in text: as they are, and as they appear in JSON or in a URL.
-#[derive(Clone)]
-pub struct Redactor(Arc<[String]>);
-
-impl Redactor {
-    fn new<'a>(secrets: impl Iterator<Item = &'a String>) -> Self {
-        let forms = |secret: &str| {
-            let quoted = json!(secret).to_string();
-            let encoded: String = form_urlencoded::byte_serialize(secret.as_bytes()).collect();
-            let spaced = encoded.replace('+', "%20");
-            [
-                secret.to_owned(),
-                quoted[1..quoted.len() - 1].to_owned(),
-                encoded,
-                spaced,
-            ]
-        };
-        let mut all: Vec<_> = secrets.flat_map(|secret| forms(secret.trim())).collect();
-        all.retain(|form| !form.is_empty());
-        // One secret may contain another.
-        all.sort_by(|a, b| (b.len(), b).cmp(&(a.len(), a)));
-        all.dedup();
-        Self(all.into())
-    }
-
-    /// The text without any secret.
-    pub fn apply<'a>(&self, text: &'a str) -> Cow<'a, str> {
-        self.0
-            .iter()
-            .fold(text.into(), |text, secret| match text.contains(secret) {
-                true => text.replace(secret, "[secret]").into(),
-                false => text,
-            })
-    }
-
-    /// Applies to the strings and the keys within a JSON text.
-    pub(super) fn apply_to_json(&self, text: &str) -> String {
-        fn walk(redactor: &Redactor, value: Value) -> Value {
-            let member = |(key, value): (String, Value)| {
-                (redactor.apply(&key).into_owned(), walk(redactor, value))
-            };
-            match value {
-                Value::String(text) => redactor.apply(&text).into(),
-                Value::Array(items) => items.into_iter().map(|item| walk(redactor, item)).collect(),
-                Value::Object(fields) => Value::Object(fields.into_iter().map(member).collect()),
-                value => value,
-            }
-        }
-        match flower_api::plain::value(&crate::data::record::whole(text)) {
-            // The outer keys are the runtime's own.
-            Ok(Value::Object(fields)) => {
-                let fields = fields
-                    .into_iter()
-                    .map(|(key, value)| (key, walk(self, value)));
-                Value::Object(fields.collect()).to_string()
-            }
-            _ => self.apply(text).into_owned(),
-        }
     }
 }
 
