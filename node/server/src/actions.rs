@@ -184,7 +184,7 @@ impl Actions {
         if let Some(problem) = problem.as_ref().filter(|problem| problem.status >= 500) {
             let _span = call.scope.clone().run(LogScope::enter);
             let why = report.thrown.as_ref().unwrap_or(&problem.detail);
-            tracing::warn!(target: "app", function = call.name, "{why}");
+            tracing::warn!(target: "app", function = call.name, "{}", why.trim_end());
         }
         if report.declared {
             group
@@ -260,7 +260,7 @@ impl Actions {
         let _input = self.reserve(input.len() + values.values().map(String::len).sum::<usize>())?;
         drop((input, values));
         let deadline = group.now() + Duration::from_millis(declared.timeout_ms);
-        let context = Context::new(self, call, &declared, run.redactor(), deadline);
+        let context = Context::new(self, call, &declared, run.redactor(), deadline)?;
         let mut pending = Pending::new(context);
         let steps = self.drive(call, run, &deployment, (&mut pending, deadline), report);
         let ended = group.env.until(deadline, steps).await;

@@ -31,6 +31,21 @@ export const markAndRead = action({ args, allow: "users", errors: { refused: 409
   await ctx.query(marks, { tag }),
 ]);
 export const forgetful = action((ctx) => void ctx.mutation(mark, { tag: "forgotten" }));
+export const forgetsFetch = action((ctx) => void fetch(`${service.get(ctx)}/forgotten`));
+
+export const markIfOpen = mutation({ internal: true, errors: { closed: 409 } }, (tx) => {
+  if (!tx.marks.byTag.range({ tag: "open" }).first()) throw fault("closed");
+  return tx.marks.insert({ tag: "passed" });
+});
+export const passGate = action({ errors: { closed: 409 } }, (ctx, args) => ctx.mutation(markIfOpen, args, { key: "gate" }));
+export const markWithKeys = action(async (ctx, { keys }) => {
+  for (const [attempt, key] of keys.entries()) await ctx.mutation(mark, { tag: "keyed", attempt }, { key });
+});
+export const outlive = action(async (ctx) => {
+  await fetch(`${service.get(ctx)}/outlive`);
+  const calls = [ctx.mutation(mark, { tag: "tenant" }), ctx.query(marks, { tag: "tenant" })];
+  return Promise.all(calls.map((call) => call.catch(({ code }) => code)));
+});
 
 async function request(_, { url, abortMs, size, ...init }) {
   try {

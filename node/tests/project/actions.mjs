@@ -60,6 +60,33 @@ await test("one node", async (t) => {
     const { code, problem } = await ann.action("markAndRead", { tag: "refused" }).catch((error) => error);
     assert.deepEqual([code, problem.status, problem.data], ["fault:refused", 409, { tag: "refused" }]);
     await assert.rejects(db.action("forgetful"), { outcome: "unknown", message: /returned before mutation mark finished/ });
+    await assert.rejects(db.action("forgetsFetch"), { outcome: "unknown", message: /returned before a fetch finished/ });
+  });
+
+  await t.test("a keyed mutation runs again after a fault, and then never again", async () => {
+    for (const n of [1, 1, 2]) await assert.rejects(db.action("passGate", { n }), { code: "fault:closed" });
+    await db.mutate("mark", { tag: "open" });
+    const id = await db.action("passGate", { n: 1 });
+    for (const n of [1, 3]) assert.equal(await db.action("passGate", { n }), id);
+    assert.equal((await db.query("marks", { tag: "passed" })).length, 1);
+  });
+
+  await t.test("a key that would drop a write is refused", async () => {
+    await assert.rejects(db.action("markWithKeys", { keys: [""] }), /key must be valid, non-empty text/);
+    await assert.rejects(db.action("markWithKeys", { keys: ["a", "a"] }), /same key and different arguments/);
+  });
+
+  await t.test("an action of a deleted partition cannot reach a new one with the same name", async () => {
+    await flower("partition", "create", "reused");
+    const tenant = db.partition("reused");
+    const result = tenant.action("outlive");
+    const { response } = await until(() => service.received("/outlive")[0]);
+    await flower("partition", "delete", "reused", "--confirm", "reused");
+    await flower("partition", "create", "reused");
+    await tenant.mutate("mark", { tag: "tenant", attempt: 7 });
+    response.end();
+    assert.deepEqual(await result, ["unknown-partition", "unknown-partition"]);
+    assert.deepEqual(await tenant.query("marks", { tag: "tenant" }), [7]);
   });
 
   await t.test("a job exists only if its mutation commits, and can be cancelled", async () => {
@@ -106,7 +133,7 @@ await test("one node", async (t) => {
       fault: JSON.stringify(errors[1]),
       job: (await failJob("secret")).error,
       calls: await flower("logs", "--no-follow"),
-      export: await flower("export", "-"),
+      export: await flower("export", "--partition", "_", "-"),
       log: await until(() => node.output().includes("leaked") && node.output()),
     };
     for (const [where, text] of Object.entries(texts)) {

@@ -1,7 +1,10 @@
 //! The queries and mutations that actions call. They take the path of a client's request, so they
 //! reach any group and its leader.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -18,6 +21,8 @@ use crate::net::{otlp, problem::malformed};
 
 /// How long a call is repeated after errors that may pass, such as an election.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// The number of times that a mutation runs under one key if it keeps ending in a declared fault.
+const MAX_FAULTS: usize = 100;
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
@@ -26,7 +31,7 @@ type Result<T> = std::result::Result<T, Box<Problem>>;
 pub(super) struct Call {
     pub name: String,
     /// JSON.
-    args: String,
+    pub args: String,
     partition: Option<String>,
     pub key: Option<String>,
 }
@@ -59,50 +64,40 @@ impl Call {
 
 pub(super) async fn query(context: &Context, call: Call) -> Result<String> {
     let path = format!("/v1/p/{}/q/{}", call.partition(context)?, call.name);
-    let headers = [(header::READ, "fresh")];
-    (context.actions)
-        .send(&context.call.scope, &path, &headers, Some(call.args.into()))
-        .await
+    let (sender, headers) = (Sender::of(context), [(header::READ, "fresh")]);
+    let result = sender.send(&path, &headers, Some(call.args.into())).await;
+    // The read has brought this node up to date.
+    context.check_partition().and(result)
 }
 
+/// A declared fault has a receipt but writes nothing, so a later attempt runs the mutation again
+/// under the next key in a sequence.
 pub(super) async fn mutation(context: &Context, call: Call) -> Result<String> {
-    #[derive(Deserialize)]
-    #[serde(rename_all = "camelCase")]
-    struct Receipt {
-        result: Option<Box<RawValue>>,
-        result_kept: bool,
-        problem: Option<Box<Problem>>,
-    }
-    let (actions, scope, partition) = (
-        &context.actions,
-        &context.call.scope,
-        call.partition(context)?,
-    );
-    let key = call
-        .lasting_key(&context.call)
-        .unwrap_or_else(|| actions.new_key());
-    match actions
-        .mutate(scope, &partition, (&call.name, &key), call.args)
-        .await
-    {
-        // An earlier attempt made this call with other arguments, such as the time.
-        Err(problem) if problem.code == code::KEY_REUSED => {
-            let path = format!("/v1/p/{partition}/receipts/{key}");
-            let receipt = actions.send(scope, &path, &[], None).await?;
-            match serde_json::from_str(&receipt).map_err(|_| problem)? {
-                Receipt {
-                    problem: Some(fault),
-                    ..
-                } => Err(fault),
-                Receipt {
-                    result_kept: false, ..
-                } => Err(result_not_kept()),
-                Receipt { result, .. } => {
-                    Ok(result.map_or("null".into(), |json| json.get().to_owned()))
-                }
+    let (sender, partition) = (Sender::of(context), call.partition(context)?);
+    let Some(key) = call.lasting_key(&context.call) else {
+        let key = context.actions.new_key();
+        return sender
+            .mutate(&partition, (&call.name, &key), call.args)
+            .await;
+    };
+    let mut faults = 0;
+    loop {
+        let key = format!("{key}.{faults}");
+        let sent = sender.mutate(&partition, (&call.name, &key), call.args.clone());
+        let (result, is_old) = match sent.await {
+            // An earlier attempt made this call with other arguments, such as the time.
+            Err(problem) if problem.code == code::KEY_REUSED => {
+                (sender.outcome(&partition, &key).await, true)
             }
+            result => (result, sender.replayed.load(Ordering::Relaxed)),
+        };
+        faults += 1;
+        let is_fault = result
+            .as_ref()
+            .is_err_and(|problem| problem.code.starts_with("fault:"));
+        if !(is_old && is_fault && faults < MAX_FAULTS) {
+            return result;
         }
-        result => result,
     }
 }
 
@@ -123,45 +118,90 @@ impl Actions {
         key.into_uuid().to_string()
     }
 
-    pub(super) async fn mutate(
+    /// Sends the node's own calls.
+    pub(super) fn sender(&self) -> Sender<'_> {
+        Sender {
+            actions: self,
+            context: None,
+            replayed: AtomicBool::new(false),
+        }
+    }
+}
+
+/// Sends one call at a time.
+pub(super) struct Sender<'a> {
+    actions: &'a Actions,
+    /// The action on whose behalf it sends.
+    context: Option<&'a Context>,
+    /// Whether the last response came from a receipt.
+    replayed: AtomicBool,
+}
+
+impl<'a> Sender<'a> {
+    fn of(context: &'a Context) -> Self {
+        Self {
+            context: Some(context),
+            ..context.actions.sender()
+        }
+    }
+
+    pub async fn mutate(
         &self,
-        scope: &LogScope,
         partition: &Partition,
         (name, key): (&str, &str),
         args: String,
     ) -> Result<String> {
         let path = format!("/v1/p/{partition}/m/{name}");
-        self.send(
-            scope,
-            &path,
-            &[(header::IDEMPOTENCY_KEY, key)],
-            Some(args.into()),
-        )
-        .await
+        self.send(&path, &[(header::IDEMPOTENCY_KEY, key)], Some(args.into()))
+            .await
+    }
+
+    /// The stored outcome of a mutation.
+    async fn outcome(&self, partition: &Partition, key: &str) -> Result<String> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "camelCase")]
+        struct Receipt {
+            result: Option<Box<RawValue>>,
+            result_kept: bool,
+            problem: Option<Box<Problem>>,
+        }
+        let path = format!("/v1/p/{partition}/receipts/{key}");
+        let receipt = self.send(&path, &[], None).await?;
+        let receipt: Receipt = serde_json::from_str(&receipt).map_err(|_| lost())?;
+        match (receipt.problem, receipt.result_kept) {
+            (Some(fault), _) => Err(fault),
+            (None, false) => Err(result_not_kept()),
+            (None, true) => Ok(receipt
+                .result
+                .map_or("null".into(), |json| json.get().to_owned())),
+        }
     }
 
     /// Repeats a request until it has a definite outcome, or the patience runs out.
     async fn send(
         &self,
-        scope: &LogScope,
         path: &str,
         headers: &[(&str, &str)],
         body: Option<Bytes>,
     ) -> Result<String> {
-        let group = &self.node.group;
+        let group = &self.actions.node.group;
+        let scope = self.context.map(|context| &context.call.scope);
         let (deadline, mut pause) = (group.now() + PATIENCE, Duration::from_millis(20));
         loop {
+            self.context.map_or(Ok(()), Context::check_partition)?;
             let method = if body.is_some() {
                 Method::POST
             } else {
                 Method::GET
             };
             let mut request = http::Request::builder().method(method).uri(path);
-            let id = scope.request_id().map(|id| (header::REQUEST_ID, id));
+            let id = scope
+                .and_then(LogScope::request_id)
+                .map(|id| (header::REQUEST_ID, id));
             for (name, value) in headers.iter().copied().chain(id) {
                 request = request.header(name, value);
             }
-            if let Some(trace) = scope.trace() {
+            if let Some(trace) = scope.and_then(LogScope::trace) {
                 request = request.header(otlp::TRACEPARENT, otlp::traceparent(trace));
             }
             let request = request.body(Body::from(body.clone().unwrap_or_default()));
@@ -178,8 +218,12 @@ impl Actions {
     }
 
     async fn attempt(&self, request: http::Request<Body>) -> Result<String> {
-        let (head, body) = self.gateway.call(request).await.into_parts();
-        let lost = || Box::new(crate::partition::write::unknown());
+        let (head, body) = self.actions.gateway.call(request).await.into_parts();
+        let replayed = head.headers.get(header::REPLAYED);
+        self.replayed.store(
+            replayed.is_some_and(|value| value == "true"),
+            Ordering::Relaxed,
+        );
         let body = axum::body::to_bytes(body, usize::MAX)
             .await
             .map_err(|_| lost())?;
@@ -189,6 +233,10 @@ impl Actions {
             false => Err(serde_json::from_slice(&body).unwrap_or_else(|_| lost())),
         }
     }
+}
+
+fn lost() -> Box<Problem> {
+    Box::new(crate::partition::write::unknown())
 }
 
 fn may_pass(problem: &Problem) -> bool {

@@ -233,6 +233,15 @@ impl Fetcher {
         {
             return Err("the URL must be http or https, without a user name or password".into());
         }
+        let body = request.body().and_then(reqwest::Body::as_bytes);
+        if matches!(*request.method(), Method::POST | Method::PUT)
+            && body.is_none_or(<[u8]>::is_empty)
+        {
+            // As the Fetch standard requires; some servers respond with 411 otherwise.
+            request
+                .headers_mut()
+                .insert(header::CONTENT_LENGTH, HeaderValue::from(0));
+        }
         if let Some(mock) = &self.mock {
             let original = HeaderValue::try_from(url.as_str()).map_err(|why| why.to_string())?;
             request.headers_mut().insert("flower-fetch-url", original);

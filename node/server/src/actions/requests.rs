@@ -1,18 +1,17 @@
 //! Carries out the requests of one action.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     access::forbidden,
     actions::Action,
     partitions::{Create, Quota, SetQuota},
-    wire::Problem,
+    wire::{Problem, code},
 };
-use flower_engine::js::action::{Failed, Redactor};
+use flower_engine::{
+    js::action::{Failed, Redactor},
+    partition::catalog::{State, Tenancy},
+};
 use futures::{
     StreamExt,
     future::{AbortHandle, Abortable},
@@ -20,6 +19,7 @@ use futures::{
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 
 use super::{Actions, Invocation, broken, calls, crypto, fetch};
@@ -57,10 +57,20 @@ pub(super) struct Context {
     pub actions: Arc<Actions>,
     pub call: Arc<Invocation>,
     pub redactor: Redactor,
+    /// The epoch of its partition when it started.
+    epoch: Option<u64>,
     manages_partitions: bool,
     deadline: Mono,
     fetches: Semaphore,
     calls: Semaphore,
+}
+
+fn tenancy(actions: &Actions, call: &Invocation) -> Result<Option<Tenancy>, Box<Problem>> {
+    let group = &actions.node.group;
+    match call.partition.is_root() {
+        true => Ok(None),
+        false => group.stored(call.partition.tenancy(&*group.consensus.view())),
+    }
 }
 
 impl Context {
@@ -70,8 +80,9 @@ impl Context {
         declared: &Action,
         redactor: &Redactor,
         deadline: Mono,
-    ) -> Self {
-        Self {
+    ) -> Result<Self, Box<Problem>> {
+        Ok(Self {
+            epoch: tenancy(actions, call)?.map(|tenancy| tenancy.epoch),
             actions: actions.clone(),
             call: call.clone(),
             redactor: redactor.clone(),
@@ -79,6 +90,30 @@ impl Context {
             deadline,
             fetches: Semaphore::new(CONCURRENCY),
             calls: Semaphore::new(CONCURRENCY),
+        })
+    }
+
+    /// Fails if the action's partition has been deleted, because its name may be another tenant's now.
+    pub fn check_partition(&self) -> Result<(), Box<Problem>> {
+        let is_gone = tenancy(&self.actions, &self.call)?.is_some_and(|now| match now.state {
+            State::Deleted => true,
+            State::Active(None) => Some(now.epoch) != self.epoch,
+            _ => false,
+        });
+        let detail = || {
+            format!(
+                "partition '{}' was deleted while the action ran",
+                self.call.partition
+            )
+        };
+        match is_gone {
+            true => Err(Box::new(Problem::new(
+                404,
+                code::UNKNOWN_PARTITION,
+                "Unknown partition",
+                detail(),
+            ))),
+            false => Ok(()),
         }
     }
 
@@ -166,10 +201,8 @@ impl Context {
 /// A request that the action waits for.
 struct Awaited {
     abort: AbortHandle,
-    /// Describes it in errors, unless it has no effects.
+    /// Describes it in errors, unless it is a timer.
     what: Option<String>,
-    /// Whether it writes to the database, so that abandoning it is a mistake.
-    writes: bool,
 }
 
 /// The unfinished requests of an action. Dropping this cancels them.
@@ -177,8 +210,8 @@ pub(super) struct Pending {
     context: Arc<Context>,
     running: FuturesUnordered<Abortable<Fut<'static, (u64, Outcome)>>>,
     awaited: BTreeMap<u64, Awaited>,
-    /// The mutations that it has called with a lasting idempotency key.
-    keys: BTreeSet<String>,
+    /// The lasting idempotency keys of its mutations, with hashes of their arguments.
+    keys: BTreeMap<String, [u8; 32]>,
     count: usize,
 }
 
@@ -188,7 +221,7 @@ impl Pending {
             context: Arc::new(context),
             running: FuturesUnordered::new(),
             awaited: BTreeMap::new(),
-            keys: BTreeSet::new(),
+            keys: BTreeMap::new(),
             count: 0,
         }
     }
@@ -225,15 +258,17 @@ impl Pending {
         let memory = self.context.actions.reserve(bytes)?;
         let request: Request = serde_json::from_value(request)
             .map_err(|why| self.broken(format!("it passed an invalid option: {why}")))?;
-        let (what, writes) = match &request {
+        let what = match &request {
             Request::Mutation(call) => {
                 self.check_key(call)?;
-                (Some(format!("mutation {}", call.name)), true)
+                Some(format!("mutation {}", call.name))
             }
-            Request::CreatePartition { .. } => (Some("createPartition".to_owned()), true),
-            Request::Query(call) => (Some(format!("query {}", call.name)), false),
-            Request::Fetch(_) => (Some("a fetch".to_owned()), false),
-            _ => (None, false),
+            Request::CreatePartition { .. } => Some("createPartition".to_owned()),
+            Request::Query(call) => Some(format!("query {}", call.name)),
+            Request::Fetch(_) => Some("a fetch".to_owned()),
+            Request::Crypto(_) => Some("a crypto operation".to_owned()),
+            Request::Authenticate { .. } => Some("authenticate".to_owned()),
+            Request::Sleep { .. } => None,
         };
         let (context, (abort, registration)) = (self.context.clone(), AbortHandle::new_pair());
         let task = async move {
@@ -242,29 +277,28 @@ impl Pending {
         };
         self.running
             .push(Abortable::new(Box::pin(task), registration));
-        self.awaited.insert(
-            id,
-            Awaited {
-                abort,
-                what,
-                writes,
-            },
-        );
+        self.awaited.insert(id, Awaited { abort, what });
         Ok(())
     }
 
     /// A retry recognizes a mutation by its name and key, so two calls must differ in those.
     fn check_key(&mut self, mutation: &calls::Call) -> Result<(), Failed> {
-        let key = mutation
-            .lasting_key(&self.context.call)
-            .filter(|_| mutation.key.is_none());
-        match key.is_some_and(|key| !self.keys.insert(key)) {
-            false => Ok(()),
-            true => Err(self.broken(format!(
-                "it called {0} twice. In a scheduled action, give each call a key that is the same \
-                 in every attempt: ctx.mutation({0}, args, {{ key: item.id }})",
-                mutation.name
+        let Some(key) = mutation.lasting_key(&self.context.call) else {
+            return Ok(());
+        };
+        let (name, args) = (
+            &mutation.name,
+            <[u8; 32]>::from(Sha256::digest(&mutation.args)),
+        );
+        match (self.keys.insert(key, args), &mutation.key) {
+            (Some(_), None) => Err(self.broken(format!(
+                "it called {name} twice. In a scheduled action, give each call a key that is the same \
+                 in every attempt: ctx.mutation({name}, args, {{ key: item.id }})"
             ))),
+            (Some(earlier), Some(_)) if earlier != args => Err(self.broken(format!(
+                "it called {name} twice with the same key and different arguments; give each call its own key"
+            ))),
+            _ => Ok(()),
         }
     }
 
@@ -278,25 +312,10 @@ impl Pending {
         }
     }
 
-    /// Fails if the action has returned without waiting for a write.
+    /// Fails if the action has returned without waiting for anything but a timer.
     pub fn check_finished(&self) -> Result<(), Failed> {
-        let mut effects = self
-            .awaited
-            .values()
-            .filter_map(|one| Some((one.what.as_ref()?, one.writes)));
-        match effects.clone().find(|(_, writes)| *writes) {
-            Some((what, _)) => {
-                Err(self.broken(format!("it returned before {what} finished; await it")))
-            }
-            None => {
-                if let Some((what, _)) = effects.next() {
-                    let call = &self.context.call;
-                    let _span = call.scope.clone().run(flower_engine::LogScope::enter);
-                    tracing::warn!(target: "app", function = call.name, "it returned before {what} finished, which was cancelled");
-                }
-                Ok(())
-            }
-        }
+        let abandoned = |what| self.broken(format!("it returned before {what} finished; await it"));
+        self.awaited().map(abandoned).map_or(Ok(()), Err)
     }
 
     /// Describes the oldest unfinished request.

@@ -97,13 +97,10 @@ impl Actions {
     ) -> Result<String, Box<Problem>> {
         let args = json!({ "name": name, "method": method, "value": value, "options": options });
         let key = self.new_key();
-        self.mutate(
-            &LogScope::default(),
-            partition,
-            ("__actions.job", &key),
-            args.to_string(),
-        )
-        .await
+        let sender = self.sender();
+        sender
+            .mutate(partition, ("__actions.job", &key), args.to_string())
+            .await
     }
 
     /// Claims the action's first due message, and starts it.

@@ -49,6 +49,7 @@
       const given = checked(kind, options, kind === "query" ? ["partition"] : ["partition", "key"]);
       for (const [option, value] of Object.entries(given)) {
         if (typeof value !== "string") throw new TypeError(`ctx.${kind}(): ${option} must be a string, not ${typeof value}`);
+        if (value === "" || !value.isWellFormed()) throw new TypeError(`ctx.${kind}(): ${option} must be valid, non-empty text`);
       }
       const name = bundle.nameOf(declaration);
       return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given }));
