@@ -137,14 +137,21 @@ const PUT_OFF_POLLS: u32 = 5;
 
 /// Delay before a rejected bundle is retried, because the offending rows may have been fixed.
 pub const RETRY_REFUSED: Duration = Duration::from_secs(300);
+/// The same for a missing variable, whose value may only be on its way to the pods.
+const RETRY_MISSING_VARIABLE: Duration = Duration::from_secs(15);
 
 impl Ctx {
     /// The reason this bundle was rejected, unless a retry is due.
     pub fn refusal(&self, uid: &str, hash: &str) -> Option<String> {
+        let delay =
+            |one: &RefusedBundle| match one.why.contains(flower_api::actions::MISSING_VARIABLE) {
+                true => RETRY_MISSING_VARIABLE,
+                false => RETRY_REFUSED,
+            };
         let refused = self.refused.lock();
         refused
             .get(uid)
-            .filter(|one| one.hash == hash && one.at.elapsed() < RETRY_REFUSED)
+            .filter(|one| one.hash == hash && one.at.elapsed() < delay(one))
             .map(|one| one.why.clone())
     }
     /// Records that a group has rejected this bundle.
