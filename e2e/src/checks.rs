@@ -138,6 +138,12 @@ pub fn gitops() -> Vec<Check> {
     vec![Check::new("kstatus", "e2e/kstatus/run")]
 }
 
+/// Sends traces to the OpenTelemetry Collector's receiver. It needs Go.
+pub fn traces() -> Vec<Check> {
+    let test = format!("{TEST} --test it project::traces -- --ignored");
+    vec![Check::new("traces", test)]
+}
+
 /// Checks that installed packages work outside the checkout, and that released Rust paths compile.
 pub fn packaging() -> Vec<Check> {
     vec![

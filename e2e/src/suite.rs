@@ -143,7 +143,12 @@ async fn full(paths: &Paths, options: &Options) -> Result<Vec<Row>> {
 
 /// Runs the checks of policies and packaging, which are outside the default suite.
 async fn extended_checks(paths: &Paths, options: &Options, unsupported: Option<&str>) -> Vec<Row> {
-    let portable = [checks::policies(), checks::gitops(), checks::packaging()];
+    let portable = [
+        checks::policies(),
+        checks::gitops(),
+        checks::traces(),
+        checks::packaging(),
+    ];
     let portable = Vec::from_iter(portable.into_iter().flatten());
     let platforms = checks::platforms();
     if !options.extended() {

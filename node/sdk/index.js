@@ -152,7 +152,7 @@ function unionOf(...types) {
 }
 
 function idOf(table, options, ...rest) {
-  const hasRule = isObject(options) && "onDelete" in options;
+  const hasRule = isObject(options) && Object.keys(options).some((key) => /delete/i.test(key));
   checkArity("t.id(table)", hasRule ? [table, ...rest] : [...arguments], 1);
   const { onDelete, ...unknown } = hasRule ? options : {};
   const fits = !hasRule || (["restrict", "cascade", "clear"].includes(onDelete) && Object.keys(unknown).length === 0);

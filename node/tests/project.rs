@@ -1,4 +1,4 @@
-//! TypeScript projects, npm libraries and the test helper. Needs Node.js and npm on PATH.
+//! Applications under `flower dev`, npm libraries and the test helper. Needs Node.js and npm on PATH.
 
 use std::{env, path::Path, process::Command};
 
@@ -35,4 +35,35 @@ fn libraries_give_the_same_results_as_in_node() {
 #[test]
 fn the_test_helper_runs_an_application() {
     node_test("testing.mjs");
+}
+
+#[test]
+fn actions_and_endpoints_work_on_clusters() {
+    node_test("actions.mjs");
+}
+
+#[test]
+fn text_search_agrees_with_a_model() {
+    node_test("search.mjs");
+}
+
+#[test]
+fn migrations_run_once_in_every_partition() {
+    node_test("migrations.mjs");
+}
+
+#[test]
+fn deletions_follow_their_rules() {
+    node_test("deleting.mjs");
+}
+
+#[test]
+fn calls_appear_in_logs_and_metrics() {
+    node_test("logs.mjs");
+}
+
+#[test]
+#[ignore = "builds an OpenTelemetry receiver with Go; runs with --all"]
+fn traces_reach_an_otlp_receiver() {
+    node_test("traces.mjs");
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use flower_api::{
     access::Allow,
+    actions::Action,
     manifest::{FieldType, Function, FunctionKind, Manifest},
 };
 use serde_json::{Map, Value, json};
@@ -19,7 +20,7 @@ pub(super) struct About<'a> {
 }
 
 pub(super) fn generate(manifest: &Manifest, about: &About) -> Value {
-    let paths: Map<String, Value> = manifest
+    let mut paths: Map<String, Value> = manifest
         .functions
         .iter()
         .filter(|(_, function)| !function.internal)
@@ -32,6 +33,12 @@ pub(super) fn generate(manifest: &Manifest, about: &About) -> Value {
             (path, json!({ "post": operation(name, function) }))
         })
         .collect();
+    for (name, action) in &manifest.actions {
+        if !action.internal && !action.endpoint {
+            let path = format!("/v1/p/{{partition}}/a/{name}");
+            paths.insert(path, json!({ "post": action_operation(name, action) }));
+        }
+    }
     json!({
         "openapi": "3.1.0",
         "info": { "title": about.title, "version": about.version },
@@ -76,6 +83,15 @@ fn operation(name: &str, function: &Function) -> Value {
         },
         "responses": responses(function),
     })
+}
+
+/// Like a mutation's, without what depends on a receipt.
+fn action_operation(name: &str, action: &Action) -> Value {
+    let mut operation = operation(name, &action.signature());
+    operation["tags"] = json!(["actions"]);
+    operation["parameters"] = json!([{ "$ref": "#/components/parameters/partition" }]);
+    operation["responses"]["200"]["headers"] = json!({});
+    operation
 }
 
 fn responses(function: &Function) -> Map<String, Value> {
@@ -223,4 +239,39 @@ fn record(fields: &[(String, FieldType)]) -> Value {
         record["required"] = json!(required);
     }
     record
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_actions_that_clients_can_call_are_listed() {
+        let mut manifest = Manifest::default();
+        for (name, internal, endpoint) in [
+            ("send", false, false),
+            ("job", true, false),
+            ("hook", false, true),
+        ] {
+            let action = Action {
+                internal,
+                endpoint,
+                ..Action::default()
+            };
+            manifest.actions.insert(name.into(), action);
+        }
+        let about = About {
+            title: "",
+            version: "",
+            server: "",
+            partition: "_",
+        };
+        let paths = &generate(&manifest, &about)["paths"];
+        assert_eq!(paths.as_object().unwrap().len(), 1);
+        let parameters = &paths["/v1/p/{partition}/a/send"]["post"]["parameters"];
+        assert_eq!(
+            *parameters,
+            json!([{ "$ref": "#/components/parameters/partition" }])
+        );
+    }
 }

@@ -322,6 +322,13 @@ impl<'a> Planner<'a> {
     fn weigh(&mut self, change: Change) -> Result<(), ViewError> {
         match change {
             Change::Code(what) => self.changes.push(what),
+            // The action itself is listed.
+            Change::AddTable(table)
+                if self
+                    .manifest
+                    .actions
+                    .keys()
+                    .any(|name| label(&table) == format!("queue {name}")) => {}
             Change::AddTable(table) => self.changes.push(format!("adds {}", label(&table))),
             Change::Fits { table, what } => self.changes.push(format!("{}: {what}", label(&table))),
             Change::DropTable(table) => {

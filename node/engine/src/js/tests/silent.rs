@@ -177,11 +177,12 @@ fn ignored_declaration_arguments_fail_only_new_deployments() {
         (with("t.text(1, 80)"), "t.text(max)"),
         (with("t.list(t.int(), 1, 5)"), "t.list(item, max)"),
         (with("t.bool().optional(false)"), ".optional()"),
-        (
-            with("t.id('notes', { onDelete: 'cascade' })"),
-            "t.id(table)",
-        ),
+        (with("t.id('notes', { cascade: true })"), "t.id(table)"),
         (with("table('b', {}, {}, { indexes: {} })"), "at most 3"),
+        (
+            with("t.id('notes', { ondelete: 'cascade' })"),
+            "takes { onDelete",
+        ),
         (with("table('b', new Map())"), "plain object"),
         (with("query({}, () => 1, { errors: {} })"), "at most 2"),
     ] {
