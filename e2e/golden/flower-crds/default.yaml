@@ -95,6 +95,64 @@ spec:
                     required:
                     - configMapKeyRef
                     type: object
+                  egress:
+                    description: The destinations that actions may fetch.
+                    nullable: true
+                    properties:
+                      allow:
+                        description: |-
+                          Private, loopback and link-local destinations: addresses, networks such as `10.0.0.0/8`,
+                          host names, and patterns such as `*.mail.svc.cluster.local`.
+                        items:
+                          maxLength: 255
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                    type: object
+                  envFrom:
+                    description: |-
+                      Secrets and ConfigMaps whose keys supply the application's `secret()` and `variable()`
+                      declarations. A change to their contents needs no restart; a change to this list does.
+                    items:
+                      description: A Secret or a ConfigMap in the same namespace.
+                      properties:
+                        configMapRef:
+                          description: A ConfigMap.
+                          nullable: true
+                          properties:
+                            name:
+                              description: Its name.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                                rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                          required:
+                          - name
+                          type: object
+                        secretRef:
+                          description: A Secret.
+                          nullable: true
+                          properties:
+                            name:
+                              description: Its name.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                                rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                          required:
+                          - name
+                          type: object
+                      type: object
+                      x-kubernetes-validations:
+                      - message: set either secretRef or configMapRef
+                        rule: has(self.secretRef) != has(self.configMapRef)
+                    maxItems: 16
+                    type: array
                 required:
                 - bundle
                 type: object

@@ -4847,6 +4847,507 @@ data:
 apiVersion: v1
 kind: ConfigMap
 metadata:
+  name: flower-operator-dashboard-functions
+  namespace: flower-system
+  labels:
+    app.kubernetes.io/name: flower-operator
+    app.kubernetes.io/instance: flower-operator
+    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: flower-operator-0.2.0
+    grafana_dashboard: "1"
+data:
+  flower-functions.json: |-
+    {
+     "uid": "flower-functions",
+     "title": "Flower / Functions",
+     "description": "The rate, errors, latency and reads of an application's functions, over all partitions.",
+     "tags": [
+      "flower"
+     ],
+     "editable": true,
+     "schemaVersion": 39,
+     "version": 1,
+     "refresh": "30s",
+     "time": {
+      "from": "now-1h",
+      "to": "now"
+     },
+     "timezone": "",
+     "links": [
+      {
+       "type": "dashboards",
+       "title": "Flower",
+       "tags": [
+        "flower"
+       ],
+       "asDropdown": false,
+       "includeVars": true,
+       "keepTime": true
+      }
+     ],
+     "templating": {
+      "list": [
+       {
+        "name": "datasource",
+        "type": "datasource",
+        "label": "Data source",
+        "query": "prometheus",
+        "refresh": 1
+       },
+       {
+        "name": "namespace",
+        "type": "query",
+        "label": "Namespace",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader, namespace)",
+        "refresh": 2,
+        "sort": 1,
+        "includeAll": false,
+        "multi": false
+       },
+       {
+        "name": "cluster",
+        "type": "query",
+        "label": "Cluster",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader{namespace=\"$namespace\"}, flower_cluster)",
+        "refresh": 2,
+        "sort": 1,
+        "includeAll": false,
+        "multi": false
+       },
+       {
+        "name": "group",
+        "type": "query",
+        "label": "Group",
+        "datasource": {
+         "type": "prometheus",
+         "uid": "${datasource}"
+        },
+        "query": "label_values(flower_is_leader{namespace=\"$namespace\", flower_cluster=\"$cluster\"}, flower_group)",
+        "refresh": 2,
+        "sort": 3,
+        "includeAll": true,
+        "multi": true,
+        "allValue": ".*",
+        "current": {
+         "text": "All",
+         "value": "$__all"
+        }
+       }
+      ]
+     },
+     "annotations": {
+      "list": []
+     },
+     "panels": [
+      {
+       "id": 1,
+       "type": "timeseries",
+       "title": "Calls",
+       "description": "The ten functions with the most calls. Queries include cache hits.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 0,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "topk(10, sum by (function) (rate(flower_function_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
+         "legendFormat": "{{function}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 2,
+       "type": "timeseries",
+       "title": "Failures",
+       "description": "Calls that failed with anything but a declared fault. `flower logs --failed` shows why.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 12,
+        "y": 0,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "topk(10, sum by (function) (rate(flower_function_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", outcome=\"failed\"}[$__rate_interval])))",
+         "legendFormat": "{{function}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 3,
+       "type": "timeseries",
+       "title": "Latency, p99",
+       "description": "The ten slowest functions, including waits for a worker, a commit or another service.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 8,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "topk(10, histogram_quantile(0.99, sum by (function, le) (rate(flower_function_duration_seconds_bucket{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval]))) >= 0)",
+         "legendFormat": "{{function}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "s",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 4,
+       "type": "timeseries",
+       "title": "Time spent",
+       "description": "Seconds of call duration per second: the functions that are both slow and frequent.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 12,
+        "y": 8,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "topk(10, sum by (function) (rate(flower_function_duration_seconds_sum{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
+         "legendFormat": "{{function}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 5,
+       "type": "timeseries",
+       "title": "Rows read",
+       "description": "Rows and index entries read. A high rate at few calls suggests a missing index.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 16,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "topk(10, sum by (function) (rate(flower_function_rows_read_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"}[$__rate_interval])))",
+         "legendFormat": "{{function}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "rowsps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 6,
+       "type": "timeseries",
+       "title": "Declared faults",
+       "description": "Calls that the application rejected.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 12,
+        "y": 16,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "topk(10, sum by (function) (rate(flower_function_calls_total{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\", outcome=\"fault\"}[$__rate_interval])))",
+         "legendFormat": "{{function}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "reqps",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      },
+      {
+       "id": 7,
+       "type": "timeseries",
+       "title": "Running actions",
+       "description": "Actions and endpoints that are running or waiting. FLOWER_LIMIT_ACTIONS limits them on each node.",
+       "datasource": {
+        "type": "prometheus",
+        "uid": "${datasource}"
+       },
+       "gridPos": {
+        "x": 0,
+        "y": 24,
+        "w": 12,
+        "h": 8
+       },
+       "targets": [
+        {
+         "datasource": {
+          "type": "prometheus",
+          "uid": "${datasource}"
+         },
+         "expr": "max by (pod) (flower_actions_running{namespace=\"$namespace\", flower_cluster=\"$cluster\", flower_group=~\"$group\"})",
+         "legendFormat": "{{pod}}",
+         "refId": "A"
+        }
+       ],
+       "fieldConfig": {
+        "defaults": {
+         "unit": "short",
+         "custom": {
+          "fillOpacity": 5,
+          "stacking": {
+           "mode": "none"
+          },
+          "showPoints": "never"
+         },
+         "min": 0
+        },
+        "overrides": []
+       },
+       "options": {
+        "legend": {
+         "displayMode": "table",
+         "placement": "right",
+         "calcs": [
+          "lastNotNull",
+          "max"
+         ],
+         "sortBy": "Last *",
+         "sortDesc": true
+        },
+        "tooltip": {
+         "mode": "multi"
+        }
+       }
+      }
+     ]
+    }
+---
+# Source: flower-operator/templates/dashboards.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
   name: flower-operator-dashboard-tenants
   namespace: flower-system
   labels:
