@@ -156,8 +156,9 @@ function idOf(table, options, ...rest) {
   checkArity("t.id(table)", hasRule ? [table, ...rest] : [...arguments], 1);
   const { onDelete, ...unknown } = hasRule ? options : {};
   const fits = !hasRule || (["restrict", "cascade", "clear"].includes(onDelete) && Object.keys(unknown).length === 0);
-  const wrong = 't.id(table, options) takes { onDelete: "restrict", "cascade" or "clear" }';
-  return given({ type: "id", table: String(table?.name ?? table), onDelete }, fits ? undefined : wrong);
+  // The first release ignored the options, so a stored bundle must still load.
+  if (!fits && !sealed) problems.push('t.id(table, options) takes { onDelete: "restrict", "cascade" or "clear" }');
+  return given({ type: "id", table: String(table?.name ?? table), onDelete: fits ? onDelete : undefined });
 }
 
 /** Types of fields, arguments and results. */
@@ -229,7 +230,7 @@ export function table(name, fields, options = {}) {
     name,
     fields: specs,
     indexes: indexesOf(name, options.indexes),
-    ...fieldRules(name, specs),
+    ...fieldRules(name, specs, problems),
   });
   // Rewriting a row stores it under the new name.
   for (const [field, former] of Object.entries(declared.renamed)) {

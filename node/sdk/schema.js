@@ -48,8 +48,9 @@ function hasRule(spec) {
  * Collects the onDelete rules and former names of a table's fields.
  * @param {string} table
  * @param {[string, Spec][]} fields
+ * @param {string[]} problems Receives the misplaced rules.
  */
-export function fieldRules(table, fields) {
+export function fieldRules(table, fields, problems) {
   /** @type {Record<"onDelete" | "renamed", Record<string, string>>} */
   const rules = { onDelete: {}, renamed: {} };
   for (const [field, spec] of fields) {
@@ -58,7 +59,7 @@ export function fieldRules(table, fields) {
     if (onDelete !== undefined) rules.onDelete[field] = onDelete;
     if (spec.renamedFrom !== undefined) rules.renamed[field] = spec.renamedFrom;
     if (hasRule(required.item ? rest : { ...rest, renamedFrom: undefined })) {
-      throw new TypeError(
+      problems.push(
         `${table}.${field}: onDelete and renamedFrom apply only to the fields of a table, not within records or unions`,
       );
     }

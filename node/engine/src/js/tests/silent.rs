@@ -180,8 +180,12 @@ fn ignored_declaration_arguments_fail_only_new_deployments() {
         (with("t.id('notes', { cascade: true })"), "t.id(table)"),
         (with("table('b', {}, {}, { indexes: {} })"), "at most 3"),
         (
-            with("t.id('notes', { ondelete: 'cascade' })"),
+            with("table('b', { note: t.id('notes', { ondelete: 'cascade' }) })"),
             "takes { onDelete",
+        ),
+        (
+            with("table('b', { r: t.record({ note: t.id('notes', { onDelete: 'cascade' }) }) })"),
+            "not within records",
         ),
         (with("table('b', new Map())"), "plain object"),
         (with("query({}, () => 1, { errors: {} })"), "at most 2"),
