@@ -346,7 +346,7 @@ async fn app(
     cluster: &ValidatedCluster,
     observed: &Observed,
 ) -> Result<(AppView, Option<String>), Error> {
-    let Some(app) = &cluster.app else {
+    let Some(app) = cluster.app_to_deploy() else {
         return Ok((AppView::Unmanaged, None));
     };
     let from = &app.bundle.config_map_key_ref;

@@ -163,7 +163,9 @@ fn pods(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effects) {
         );
         effects.add(Info, message);
     }
-    if old.app != new.app && new.app.is_some() {
+    let bundle =
+        |one: &ValidatedCluster| one.app.clone().map(|app| (app.bundle, app.allow_partial));
+    if bundle(old) != bundle(new) && new.app.is_some() {
         effects.add(Info, "deploys the bundle in spec.app");
     }
 }

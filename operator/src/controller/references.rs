@@ -159,7 +159,7 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
             );
         }
     }
-    for source in &cluster.env_from {
+    for source in cluster.env_from() {
         if let Some(secret) = &source.secret_ref {
             add(Kind::Secret, &secret.name, "app.envFrom", None);
         }

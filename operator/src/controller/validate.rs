@@ -83,10 +83,6 @@ pub struct ValidatedCluster {
     pub receipt_retention_ms: u64,
     /// The application, when the spec names one.
     pub app: Option<App>,
-    /// The sources of its variables. Unlike `app`, every group has them.
-    pub env_from: Vec<crd::EnvSource>,
-    /// The private destinations that its actions may fetch, separated by commas.
-    pub egress: Option<String>,
     /// Name of the token Secret.
     pub auth_secret: String,
     /// The spec names no Secret, so the operator generates it.
@@ -130,11 +126,15 @@ impl ValidatedCluster {
     pub fn is_first_group(&self) -> bool {
         self.group == GroupId(0)
     }
-    /// The spec of each group. Only group 0 has an application, which it passes on to the others.
+    /// The spec of each group. Only group 0 deploys the application, which it passes on to the
+    /// others. They keep it only if it configures their pods.
     pub fn each_group(&self) -> impl Iterator<Item = Self> {
         (0..self.groups).map(|number| Self {
             group: GroupId(number),
-            app: self.app.clone().filter(|_| number == 0),
+            app: self
+                .app
+                .clone()
+                .filter(|app| number == 0 || !app.env_from.is_empty() || app.egress.is_some()),
             ..self.clone()
         })
     }
@@ -165,9 +165,17 @@ impl ValidatedCluster {
     pub fn path(&self) -> String {
         format!("{}/{}", self.namespace, self.name)
     }
+    /// The application, if this group deploys it.
+    pub(crate) fn app_to_deploy(&self) -> Option<&App> {
+        self.app.as_ref().filter(|_| self.is_first_group())
+    }
+    /// The sources of the application's variables.
+    pub(crate) fn env_from(&self) -> &[crd::EnvSource] {
+        self.app.as_ref().map_or(&[], |app| &app.env_from)
+    }
     /// `namespace/name` of the ConfigMap that has the application, when the spec names one.
     pub fn app_manager(&self) -> Option<String> {
-        let map = &self.app.as_ref()?.bundle.config_map_key_ref;
+        let map = &self.app_to_deploy()?.bundle.config_map_key_ref;
         Some(format!("{}/{}", self.namespace, map.name))
     }
 }
@@ -236,13 +244,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
             &limits::SNAPSHOT_AFTER_LOG,
         )?,
         receipt_retention_ms: retention_ms(spec)?,
-        app: spec.app.clone(),
-        env_from: spec
-            .app
-            .iter()
-            .flat_map(|app| app.env_from.clone())
-            .collect(),
-        egress: egress(spec)?,
+        app: app(spec)?,
         generate_auth: spec.auth.secret_name.is_none(),
         auth_secret: spec.auth.secret_name.clone().unwrap_or(generated),
         service: spec.service.clone(),
@@ -278,13 +280,13 @@ fn replicas(spec: &FlowerClusterSpec) -> Result<u32, Refusal> {
     Ok(spec.replicas.unsigned_abs())
 }
 
-fn egress(spec: &FlowerClusterSpec) -> Result<Option<String>, Refusal> {
-    let egress = spec.app.as_ref().and_then(|app| app.egress.as_ref());
-    let list = egress
-        .map(|egress| egress.allow.join(","))
-        .unwrap_or_default();
-    match list.parse::<flower_api::egress::Policy>() {
-        Ok(_) => Ok(Some(list).filter(|list| !list.is_empty())),
+fn app(spec: &FlowerClusterSpec) -> Result<Option<App>, Refusal> {
+    let list = spec.app.as_ref().and_then(App::egress_list);
+    match list
+        .unwrap_or_default()
+        .parse::<flower_api::egress::Policy>()
+    {
+        Ok(_) => Ok(spec.app.clone()),
         Err(why) => refuse(
             Reason::EgressInvalid,
             format!("spec.app.egress.allow: {why}"),

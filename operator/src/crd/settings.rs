@@ -193,6 +193,13 @@ pub struct App {
     pub egress: Option<Egress>,
 }
 
+impl App {
+    /// The private destinations that actions may fetch, separated by commas.
+    pub(crate) fn egress_list(&self) -> Option<String> {
+        Some(self.egress.as_ref()?.allow.join(",")).filter(|list| !list.is_empty())
+    }
+}
+
 /// A Secret or a ConfigMap in the same namespace.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
 #[serde(rename_all = "camelCase")]

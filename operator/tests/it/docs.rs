@@ -243,7 +243,9 @@ fn every_panel_aggregates() {
         assert!(queries.len() >= least);
         for query in queries {
             let aggregates = ["sum", "max", "min", "count", "histogram_quantile"];
-            let inner = query.strip_prefix("ceil(").unwrap_or(query);
+            let inner = query
+                .trim_start_matches("ceil(")
+                .trim_start_matches("topk(10, ");
             assert!(
                 aggregates.iter().any(|one| inner.starts_with(one)),
                 "{query}"

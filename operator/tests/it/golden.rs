@@ -105,8 +105,11 @@ fn manifests_match_the_golden_files() {
 fn the_applications_variables_are_files_in_one_directory() {
     let sources =
         json!([{ "secretRef": { "name": "keys" } }, { "configMapRef": { "name": "urls" } }]);
-    let app = json!({ "envFrom": sources, "egress": { "allow": ["10.0.0.0/8", "*.svc"] } });
-    let cluster = validated("orders", json!({ "app": app }));
+    let bundle = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
+    let app = json!({ "bundle": bundle, "envFrom": sources, "egress": { "allow": ["10.0.0.0/8", "*.svc"] } });
+    let first = validated("orders", json!({ "app": app, "groups": 2 }));
+    let cluster = first.each_group().last().unwrap();
+    assert_eq!(cluster.app_manager(), None);
     let all = build::build(&cluster, cluster.replicas, true);
     let pod = all
         .iter()

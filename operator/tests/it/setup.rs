@@ -66,11 +66,6 @@ async fn a_missing_object_is_named_in_a_condition() {
             "Secret typo (spec.backup.",
         ),
         (
-            json!({ "app": { "envFrom": [{ "secretRef": { "name": "typo" } }] } }),
-            "SecretMissing",
-            "Secret typo (spec.app.envFrom",
-        ),
-        (
             json!({ "app": { "bundle": bundle } }),
             "ConfigMapMissing",
             "ConfigMap typo",
@@ -114,12 +109,24 @@ async fn a_rejected_bundle_and_a_refused_spec_are_metrics() {
         "False BundleRefused",
         "ConfigMap app",
     );
+    let sources = json!([{ "secretRef": { "name": "typo" } }]);
+    merge(
+        &world,
+        &json!({ "app": { "bundle": bundle, "envFrom": sources } }),
+    );
+    world.pass().await;
+    assert_reports(
+        &world,
+        "ReferencesResolved",
+        "False SecretMissing",
+        "Secret typo (spec.app.envFrom",
+    );
     merge(&world, &json!({ "replicas": 4 }));
     world.pass().await;
     assert_reports(&world, "Accepted", "False ReplicasInvalid", "spec.replicas");
     merge(
         &world,
-        &json!({ "replicas": 3, "app": { "egress": { "allow": ["10.0.0.0/33"] } } }),
+        &json!({ "replicas": 3, "app": { "bundle": bundle, "egress": { "allow": ["10.0.0.0/33"] } } }),
     );
     world.pass().await;
     assert_reports(&world, "Accepted", "False EgressInvalid", "10.0.0.0/33");

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::CONTAINER;
 use crate::{
     controller::validate::{ValidatedCluster, backup::Location},
-    crd::EnvSource,
+    crd::{App, EnvSource},
 };
 
 /// Set in exactly those pods that serve TLS.
@@ -100,10 +100,13 @@ fn end_user_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<S
 }
 
 fn app_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<String>)> {
-    let directory = (!cluster.env_from.is_empty()).then(|| APP_ENV_DIR.to_owned());
+    let directory = (!cluster.env_from().is_empty()).then(|| APP_ENV_DIR.to_owned());
     vec![
         ("FLOWER_APP_ENV", directory),
-        ("FLOWER_EGRESS_ALLOW", cluster.egress.clone()),
+        (
+            "FLOWER_EGRESS_ALLOW",
+            cluster.app.as_ref().and_then(App::egress_list),
+        ),
     ]
 }
 
@@ -127,7 +130,7 @@ fn add_app_env(sources: &[EnvSource], pod: &mut Value) {
 }
 
 pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
-    add_app_env(&cluster.env_from, pod);
+    add_app_env(cluster.env_from(), pod);
     if let Some(secret) = cluster
         .end_users
         .as_ref()
