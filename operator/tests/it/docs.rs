@@ -252,7 +252,7 @@ fn every_panel_aggregates() {
             );
             // A quantile is interpolated within its bucket, which would show 0.5 for a count of 1.
             let of_counts = inner.starts_with("histogram_quantile") && !query.contains("_seconds_");
-            assert_eq!(of_counts, inner != query, "{query}");
+            assert_eq!(of_counts, query.starts_with("ceil("), "{query}");
         }
     }
 }

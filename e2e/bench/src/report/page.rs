@@ -139,7 +139,8 @@ mod tests {
         let path = directory.path();
         std::fs::copy(Path::new(DIRECTORY).join(PAGE), path.join(PAGE))?;
         assert!(render(path).is_err(), "nothing is recorded yet");
-        let names = Name::defaults().filter(|name| *name != Name::Garden);
+        let names = Name::defaults().chain([Name::Scale]);
+        let names = names.filter(|name| *name != Name::Garden);
         publish(path, names.map(|name| (name, Report::default())).collect())?;
         assert!(!read(path, PAGE)?.contains("GiB of memory, Linux"));
         render(path)
