@@ -169,7 +169,7 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
         let title = format!("Time for {}", measured.case);
         let peer = find(all, &measured.case, System::Postgres, Metric::P50Ms);
         let check = Check::at_most(&title, measured.get(Metric::P50Ms), 1.0);
-        check.times("PostgreSQL", peer).goal()
+        check.times("PostgreSQL", peer)
     };
     std::iter::once(growth)
         .chain(flower().map(compare))
