@@ -148,7 +148,8 @@ test("a text index", async (t) => {
     const { cursor } = await page({});
     const words = Array.from({ length: 33 }, (_, n) => `w${n}`).join(" ");
     for (const text of [words, "x".repeat(1025)]) await assert.rejects(page({ text }), { code: "invalid-args", message: /32 words and 1024 bytes/ });
-    for (const args of [{ cursor: "nonsense" }, { cursor: cursor.slice(0, 8) }, { endCursor: "!" }, { cursor, text: "blue" }]) {
+    const others = [{ text: "blue" }, { text: "re" }, { text: "red rest " }, { where: { project: "rank" } }].map((other) => ({ cursor, ...other }));
+    for (const args of [{ cursor: "nonsense" }, { cursor: cursor.slice(0, 8) }, { endCursor: "!" }, ...others]) {
       await assert.rejects(page(args), { code: "invalid-args", message: /cursor/ }, JSON.stringify(args));
     }
     for (const [how, message] of Object.entries({

@@ -15,6 +15,7 @@ use std::{
 
 use flower_api::plain;
 use serde_json::{Map, Value, json};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
     transaction::{DbError, Result, Transaction, damaged, declared},
@@ -127,6 +128,13 @@ impl<'a> Query<'a> {
         key
     }
 
+    /// Identifies the scope and the words. A cursor of another search would skip results.
+    fn fingerprint(&self) -> u32 {
+        let words = (0..self.words.len()).flat_map(|word| self.prefix(word));
+        let bytes: Vec<u8> = self.scope.iter().copied().chain(words).collect();
+        xxh3_64(&bytes) as u32
+    }
+
     /// The entries of a word after `start` and up to `end`. An empty bound is open.
     fn range(&self, word: usize, start: &[u8], end: &[u8]) -> KeyRange {
         let key = |suffix: &[u8]| [&self.scope, suffix].concat();
@@ -181,7 +189,7 @@ impl Transaction {
         if !query.words.is_empty() {
             next = self.fill_page(&query, request, &mut rows)?;
         }
-        let cursor = json!(next.as_ref().map(Position::encode));
+        let cursor = json!(next.map(|next| next.encode(&query)));
         Ok(format!(
             "{{\"rows\":[{}],\"cursor\":{cursor}}}",
             rows.join(",")
@@ -194,9 +202,8 @@ impl Transaction {
         request: &Request,
         rows: &mut Vec<String>,
     ) -> Result<Option<Position>> {
-        let prefix = |word| (word < query.words.len()).then(|| query.prefix(word));
-        let from = Position::decode(request.cursor, prefix)?;
-        let until = Position::decode(request.end, prefix)?;
+        let from = Position::decode(request.cursor, query)?;
+        let until = Position::decode(request.end, query)?;
         let read_limit = self.cost.rows_read + PAGE_READS;
         let scores = self.probe(query)?;
         let chosen = until.as_ref().map(|until| until.driver);

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 
+use super::Query;
 use crate::txn::transaction::{DbError, Result};
 
 /// The order of results within a block: by score, and then by the key of the driver's entry.
@@ -34,15 +35,18 @@ impl Position {
         }
     }
 
-    pub fn encode(&self) -> String {
-        URL_SAFE_NO_PAD.encode(postcard::to_stdvec(self).unwrap_or_default())
+    pub fn encode(&self, query: &Query) -> String {
+        let bytes = postcard::to_stdvec(&(query.fingerprint(), self));
+        URL_SAFE_NO_PAD.encode(bytes.unwrap_or_default())
     }
 
-    /// Parses a client's cursor; `None` if it is empty. `prefix` gives the start of a word's keys.
-    pub fn decode(text: &str, prefix: impl Fn(usize) -> Option<Vec<u8>>) -> Result<Option<Self>> {
+    /// Parses a client's cursor; `None` if it is empty. It must come from the same search.
+    pub fn decode(text: &str, query: &Query) -> Result<Option<Self>> {
         let parse = || {
-            let position: Self = postcard::from_bytes(&URL_SAFE_NO_PAD.decode(text).ok()?).ok()?;
-            let prefix = prefix(position.driver)?;
+            let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+            let (fingerprint, position): (u32, Self) = postcard::from_bytes(&bytes).ok()?;
+            let is_same = fingerprint == query.fingerprint() && position.driver < query.words.len();
+            let prefix = is_same.then(|| query.prefix(position.driver))?;
             let last = position.last.as_ref().map(|(_, key)| key);
             let keys = [Some(&position.start), position.end.as_ref(), last];
             let valid =
