@@ -327,6 +327,7 @@ async fn api_gone(fixture: Fixture) -> Result<String> {
     // They may have exited during the outage.
     controllers::up(paths).await?;
     without?;
+    operator_returns(&fixture.cluster).await?;
     flower.ready(Duration::from_secs(180)).await?;
     load.wait_for_writes().await?;
     // The kubelet restarted the killed leader on its own.
@@ -351,4 +352,17 @@ async fn api_gone(fixture: Fixture) -> Result<String> {
         "{} without the API server, {leader} killed meanwhile; no pod was touched; {verdict}",
         crate::progress::seconds(API_OUTAGE)
     ))
+}
+
+/// Waits until the operator renews its Lease. It reaches the API server through kube-proxy, which
+/// can back off for minutes after an outage.
+async fn operator_returns(cluster: &Cluster) -> Result<()> {
+    let leases = cluster.api(OPERATOR_NAMESPACE, "Lease");
+    let before = leases.get(OPERATOR).await?.resource_version();
+    wait_for("the operator is back", Duration::from_secs(300), || async {
+        let now = leases.get(OPERATOR).await?.resource_version();
+        ensure!(now != before, "its Lease is unchanged");
+        Ok(())
+    })
+    .await
 }
