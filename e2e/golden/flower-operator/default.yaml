@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -29,10 +29,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 ---
 # Source: flower-operator/templates/dashboards.yaml
 apiVersion: v1
@@ -43,10 +43,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
     grafana_dashboard: "1"
 data:
   flower-cluster.json: |-
@@ -2920,10 +2920,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
     grafana_dashboard: "1"
 data:
   flower-footprint.json: |-
@@ -4852,10 +4852,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
     grafana_dashboard: "1"
 data:
   flower-functions.json: |-
@@ -5353,10 +5353,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
     grafana_dashboard: "1"
 data:
   flower-tenants.json: |-
@@ -5965,10 +5965,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -5983,10 +5983,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -6004,10 +6004,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   - apiGroups: [flowerdb.dev]
@@ -6025,10 +6025,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -6121,10 +6121,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 rules:
   # Detect a local volume whose node was deleted, so that its member can be replaced.
   - apiGroups: [""]
@@ -6147,10 +6147,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -6168,10 +6168,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -6191,10 +6191,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -6209,10 +6209,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -6231,10 +6231,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   selector:
     app.kubernetes.io/name: flower-operator
@@ -6254,10 +6254,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   replicas: 2
   selector:
@@ -6269,10 +6269,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.2.0
+        helm.sh/chart: flower-operator-0.3.0
     spec:
       serviceAccountName: flower-operator
       terminationGracePeriodSeconds: 30
@@ -6295,7 +6295,7 @@ spec:
                     app.kubernetes.io/instance: flower-operator
       containers:
         - name: operator
-          image: flowerdb.dev/flower-operator:0.2.0
+          image: flowerdb.dev/flower-operator:0.3.0
           imagePullPolicy: IfNotPresent
           args: [run]
           env:
@@ -6312,7 +6312,7 @@ spec:
             - name: FLOWER_OPERATOR_WATCH_NAMESPACES
               value: ""
             - name: FLOWER_OPERATOR_NODE_IMAGE
-              value: flowerdb.dev/flower:0.2.0
+              value: flowerdb.dev/flower:0.3.0
             - name: FLOWER_OPERATOR_LOG
               value: "info,kube_runtime=warn"
           ports:
@@ -6350,10 +6350,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   selector:
     matchLabels:
@@ -6374,10 +6374,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   # Alerts on Flower clusters and their operator. Tests: tests/rules.yaml beside the chart's
   # templates, run by promtool. RUNBOOKS stands for the value monitoring.rules.runbookBase.
@@ -6618,10 +6618,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-2"
@@ -6650,10 +6650,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "0"
@@ -6668,10 +6668,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.2.0
+        helm.sh/chart: flower-operator-0.3.0
     spec:
       restartPolicy: OnFailure
       automountServiceAccountToken: false
@@ -6684,7 +6684,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: call
-          image: flowerdb.dev/flower:0.2.0
+          image: flowerdb.dev/flower:0.3.0
           imagePullPolicy: IfNotPresent
           # A mutation: it is answered only by a cluster that has formed and runs the bundle.
           args: [call, greet, '{"name": "helm"}', --timeout, "60"]
@@ -6722,10 +6722,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-1"

@@ -8,10 +8,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -29,10 +29,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 ---
 # Source: flower-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -43,10 +43,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -140,10 +140,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 rules:
   # Reconcile FlowerClusters. Patch is for the finalizer.
   - apiGroups: [flowerdb.dev]
@@ -238,10 +238,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -256,10 +256,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -278,10 +278,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -300,10 +300,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -322,10 +322,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   selector:
     app.kubernetes.io/name: flower-operator
@@ -345,10 +345,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
 spec:
   replicas: 1
   selector:
@@ -360,10 +360,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.2.0
+        helm.sh/chart: flower-operator-0.3.0
     spec:
       serviceAccountName: billing-flower
       terminationGracePeriodSeconds: 30
@@ -445,10 +445,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-2"
@@ -477,10 +477,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "0"
@@ -495,10 +495,10 @@ spec:
       labels:
         app.kubernetes.io/name: flower-operator
         app.kubernetes.io/instance: flower-operator
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
         app.kubernetes.io/component: operator
         app.kubernetes.io/managed-by: Helm
-        helm.sh/chart: flower-operator-0.2.0
+        helm.sh/chart: flower-operator-0.3.0
     spec:
       restartPolicy: OnFailure
       automountServiceAccountToken: false
@@ -551,10 +551,10 @@ metadata:
   labels:
     app.kubernetes.io/name: flower-operator
     app.kubernetes.io/instance: flower-operator
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     app.kubernetes.io/component: operator
     app.kubernetes.io/managed-by: Helm
-    helm.sh/chart: flower-operator-0.2.0
+    helm.sh/chart: flower-operator-0.3.0
   annotations:
     helm.sh/hook: test
     helm.sh/hook-weight: "-1"
