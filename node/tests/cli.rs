@@ -10,7 +10,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::common::{self, COUNTER, Process, flower, free_ports, json, run};
+use crate::common::{self, COUNTER, Process, flower, json, reserve_ports, run};
 
 struct Dev {
     process: Process,
@@ -35,7 +35,7 @@ impl Dev {
         log: Stdio,
         settings: &[(&str, &str)],
     ) -> Self {
-        let port = free_ports();
+        let port = reserve_ports();
         let text = port.to_string();
         let mut args = vec!["--output", "json", "dev", app, "--port", &text];
         args.extend(data.iter().flat_map(|dir| ["--data", dir]));
@@ -261,7 +261,7 @@ fn refusals(url: &str) {
     assert_eq!(code, 3);
     let told: Value = serde_json::from_str(&told).unwrap();
     assert_eq!(told["error"]["problem"]["code"], "invalid-args", "{told}");
-    let nobody = format!("http://127.0.0.1:{}", free_ports());
+    let nobody = format!("http://127.0.0.1:{}", reserve_ports());
     let (code, _, told) = run(&["query", "read", "--url", &nobody, "--timeout", "1"]);
     assert_eq!(code, 4);
     assert!(told.contains(&nobody), "{told}");
@@ -414,7 +414,7 @@ fn an_address_error_names_the_setting_to_change() {
     let app = dir.path().join("app.js");
     let app = app.to_str().unwrap();
     std::fs::write(app, COUNTER).unwrap();
-    let port = free_ports();
+    let port = reserve_ports();
     let nobody = format!("http://127.0.0.1:{port}");
     let (code, _, told) = run(&["deploy", app, "--admin-url", &nobody]);
     assert!(code == 4 && told.contains("FLOWER_ADMIN_URL"), "{told}");

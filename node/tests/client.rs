@@ -8,7 +8,7 @@ use std::{
 
 use serde_json::{Value, json};
 
-use crate::common::{self, COUNTER, Process, flower, free_ports};
+use crate::common::{self, COUNTER, Process, flower, reserve_ports};
 
 /// A node that keeps its port and data over restarts.
 struct Dev {
@@ -25,7 +25,7 @@ impl Dev {
         let mut dev = Self {
             app: app.display().to_string(),
             data: dir.join("data").display().to_string(),
-            port: free_ports(),
+            port: reserve_ports(),
             process: None,
         };
         dev.run();

@@ -5,10 +5,8 @@ pub mod group;
 
 use std::{
     fs::File,
-    net::TcpListener,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
-    sync::atomic::{AtomicU32, Ordering},
     time::{Duration, Instant},
 };
 
@@ -21,6 +19,8 @@ use flower_cli::{
     client::{Connector, TlsArgs},
 };
 use serde_json::Value;
+
+pub use crate::support::ports::reserve_ports;
 
 /// The timeout for any wait, long enough for a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(60);
@@ -60,19 +60,6 @@ export const read = query(
   },
 );
 "#;
-
-/// Three consecutive free ports: client, peer and admin. Calls cycle through a range below the
-/// ephemeral ports, so that a stopped node's ports are still free when it restarts.
-pub fn free_ports() -> u16 {
-    const BLOCKS: u32 = 3_000;
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    // Concurrent test processes start far apart.
-    let start = std::process::id().wrapping_mul(1_009) % BLOCKS;
-    (0..BLOCKS)
-        .map(|_| 20_000 + 4 * ((start + NEXT.fetch_add(1, Ordering::Relaxed)) % BLOCKS) as u16)
-        .find(|base| (0..3).all(|n| TcpListener::bind(("127.0.0.1", base + n)).is_ok()))
-        .expect("three free ports in a row")
-}
 
 /// `flower` with these arguments.
 pub fn flower(args: &[&str]) -> Command {
@@ -186,7 +173,7 @@ impl Node {
     ) -> Self {
         let mut node = Self {
             host,
-            base: free_ports(),
+            base: reserve_ports(),
             admin_token: admin_token.map(str::to_owned),
             dir: dir.join(name),
             process: None,

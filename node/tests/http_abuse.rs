@@ -11,7 +11,7 @@ use std::{
     io::Write,
     net::SocketAddr,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -47,18 +47,14 @@ const GROWTH: u64 = 160 << 20;
 /// descriptors. False in the child, which then runs the test's body.
 fn ran_in_own_process() -> bool {
     const CHILD: &str = "ISOLATED_TEST";
-    // One flood at a time leaves CPU for the other tests.
-    static RUNNING: Mutex<()> = Mutex::new(());
     if std::env::var_os(CHILD).is_some() {
         return false;
     }
-    let running = RUNNING.lock().unwrap();
     let output = std::process::Command::new(std::env::current_exe().unwrap())
         .args(["--exact", std::thread::current().name().unwrap()])
         .env(CHILD, "1")
-        .output();
-    drop(running);
-    let output = output.unwrap();
+        .output()
+        .unwrap();
     let [printed, errors] = [&output.stdout, &output.stderr].map(|s| String::from_utf8_lossy(s));
     let passed = output.status.success() && printed.contains("ok. 1 passed");
     assert!(passed, "{printed}\n{errors}");

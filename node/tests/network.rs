@@ -10,9 +10,9 @@ use std::{
 };
 
 use crate::common::{
-    COUNTER, Node, PATIENCE, Process, eventually, flower, free_ports,
+    COUNTER, Node, PATIENCE, Process, eventually, flower,
     group::{form, leader},
-    json,
+    json, reserve_ports,
 };
 
 struct Connection(BufReader<TcpStream>);
@@ -90,7 +90,7 @@ fn serve(dir: &Path, port: u16) -> Command {
 
 #[test]
 fn the_default_address_accepts_both_families() {
-    let (dir, port) = (tempfile::tempdir().unwrap(), free_ports());
+    let (dir, port) = (tempfile::tempdir().unwrap(), reserve_ports());
     let _node = Process(serve(dir.path(), port).spawn().unwrap());
     for host in ["127.0.0.1"].into_iter().chain(has_ipv6().then_some("::1")) {
         Connection::open(host, port).assert_served();
@@ -135,7 +135,7 @@ fn probes_work_with_more_connections_than_the_open_file_limit() {
     const SOFT: u64 = 128;
     rlimit::increase_nofile_limit(1024).unwrap();
     for hard in [SOFT, 1024] {
-        let (dir, port) = (tempfile::tempdir().unwrap(), free_ports());
+        let (dir, port) = (tempfile::tempdir().unwrap(), reserve_ports());
         let mut command = serve(dir.path(), port);
         command.args(["--http-idle-timeout-ms", "3600000"]);
         // SAFETY: the closure makes one system call and neither allocates nor locks.

@@ -4,6 +4,8 @@
 // The paths are explicit because `flower-load` includes this file.
 #[path = "support/group.rs"]
 pub mod group;
+#[path = "support/ports.rs"]
+pub mod ports;
 #[path = "support/watch.rs"]
 mod watch;
 
@@ -219,9 +221,10 @@ impl TestNode {
         tokens: Tokens,
     ) -> Self {
         let tokens = Arc::new(tokens);
-        let any: SocketAddr = "127.0.0.1:0".parse().unwrap();
+        let base = ports::reserve_ports();
+        let [client, peer, admin] = [0, 1, 2].map(|n| SocketAddr::from(([127, 0, 0, 1], base + n)));
         let secrets = Arc::new(FixedSecrets(vec!["a secret of the tests".into()]));
-        let mut consensus = ConsensusSettings::new(any, secrets);
+        let mut consensus = ConsensusSettings::new(peer, secrets);
         consensus.timing = Timing {
             heartbeat: Duration::from_millis(50),
             election_min: Duration::from_millis(300),
@@ -242,8 +245,8 @@ impl TestNode {
                 consensus,
             },
             serve,
-            client: any,
-            admin: any,
+            client,
+            admin,
             tokens: tokens.clone(),
             metrics: Arc::new(Metrics::new()),
             meter: Meter::new(Host::default(), None),

@@ -6,8 +6,9 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { connect } from "../../../node/sdk/client/client.js";
+import { reservePorts } from "../../../node/tests/ports.mjs";
 import { startProvider } from "./oidc.mjs";
-import { eventually, freePorts, openPage, requireTool, screenshot, startBrowser, startDev } from "./support.mjs";
+import { eventually, openPage, requireTool, screenshot, startBrowser, startDev } from "./support.mjs";
 
 const button = (scope, name, options) => scope.getByRole("button", { name, exact: true, ...options });
 const shows = (page, titles) => eventually(async () => assert.deepEqual(await page.locator("h2").allTextContents(), titles));
@@ -38,7 +39,7 @@ test("blog", async (t) => {
   }
   const files = await requireTool("esbuild").context({});
   t.after(() => files.dispose());
-  const { port } = await files.serve({ servedir: cwd, host: "127.0.0.1", port: await freePorts(1) });
+  const { port } = await files.serve({ servedir: cwd, host: "127.0.0.1", port: await reservePorts() });
   const browser = await startBrowser();
   t.after(() => browser.close());
   t.after(() => rmSync(cwd, { recursive: true }));

@@ -9,7 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { eventually, freePorts, openPage, screenshot, startBrowser, startDev, startFlower } from "./support.mjs";
+import { reservePorts } from "../../../node/tests/ports.mjs";
+import { eventually, openPage, screenshot, startBrowser, startDev, startFlower } from "./support.mjs";
 
 const APP = fileURLToPath(new URL("shop.js", import.meta.url));
 const FILES = fileURLToPath(new URL("../../../node/console", import.meta.url));
@@ -382,7 +383,7 @@ test("flower dev", async (t) => {
       for (const socket of [near, far]) sockets.add(socket.on("error", () => {}));
       near.pipe(far).pipe(near);
     });
-    const port = await freePorts(1);
+    const port = await reservePorts();
     const open = () => once(forward.listen(port, "127.0.0.1"), "listening");
     function close() {
       forward.close();
@@ -494,7 +495,7 @@ test("two groups", async (t) => {
 });
 
 test("a node with tokens", async (t) => {
-  const [auth, port] = [join(scratch, "auth"), await freePorts(3)];
+  const [auth, port] = [join(scratch, "auth"), await reservePorts()];
   const secret = (name) => `${name}+/&${"0123456789".repeat(4)}`;
   mkdirSync(auth, { mode: 0o700 });
   for (const name of ["client", "admin", "peer"]) writeFileSync(join(auth, name), secret(name), { mode: 0o600 });

@@ -1,13 +1,12 @@
 // Starts nodes and Chromium for the browser tests. `e2e/browser/run` sets the environment.
 import { spawn } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { createServer } from "node:net";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
+import { reservePorts } from "../../../node/tests/ports.mjs";
 
 /** How long to wait for something that must happen. Only a failing test takes this long. */
 const TIMEOUT_MS = 60_000;
@@ -25,20 +24,6 @@ export async function eventually(check) {
       if (Date.now() > deadline) throw error;
       await sleep(100);
     }
-  }
-}
-
-/** The first of `count` consecutive free ports, below those that the kernel assigns by itself. */
-export async function freePorts(count) {
-  const isFree = (port) =>
-    new Promise((resolve) => {
-      const server = createServer().once("error", () => resolve(false));
-      server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-    });
-  while (true) {
-    const first = randomInt(10_000, 19_000);
-    const free = await Promise.all(Array.from({ length: count }, (_, index) => isFree(first + index)));
-    if (free.every(Boolean)) return first;
   }
 }
 
@@ -62,7 +47,7 @@ export function startFlower(args, { cwd, env } = {}) {
 
 /** Starts `flower dev` and waits for its first deployment. `nodes` lists the processes of a cluster. */
 export async function startDev(app, { cwd, env, replicas = 1, groups = 1 } = {}) {
-  const port = await freePorts(3 * replicas * groups);
+  const port = await reservePorts();
   const args = ["dev", app, "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
   // On a loaded machine, a call can exceed the default time limit.
   const { child, exited, stop, log } = startFlower(args, { cwd, env: { FLOWER_LIMIT_WALL_MS: "10000", ...env } });

@@ -7,7 +7,7 @@ import { until } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 import { issuer, jwt } from "./tokens.mjs";
 
-const [first, second] = await cluster(9000, [1, 1], issuer);
+const [first, second] = await cluster([1, 1], issuer);
 await first.flower(
   "deploy -",
   `import { mutation, query, queue, t, table } from "@flower/sdk";

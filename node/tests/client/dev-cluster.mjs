@@ -2,9 +2,7 @@
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { once } from "node:events";
-import { createServer } from "node:net";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
@@ -19,23 +17,6 @@ export async function until(condition) {
     if (value) return value;
     await sleep(20);
   }
-}
-
-export async function areFree(first, count) {
-  for (let port = first; port < first + count; port++) {
-    const server = createServer().listen(port, "127.0.0.1");
-    if (!(await once(server, "listening").catch(() => false))) return false;
-    await once(server.close(), "close");
-  }
-  return true;
-}
-
-/** The first of `count` free ports, among the 500 from `base`. Each test has its own range. */
-export function freePorts(base, count) {
-  return until(async () => {
-    const first = base + 20 * randomInt(25);
-    return (await areFree(first, count)) && first;
-  });
 }
 
 /** Resolves once the application is deployed, and rejects with the command's error. */

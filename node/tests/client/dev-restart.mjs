@@ -3,9 +3,10 @@
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
 import { connect } from "../../sdk/client/client.js";
-import { admin, areFree, data, dev, freePorts, until } from "./dev-cluster.mjs";
+import { areFree, reservePorts } from "../ports.mjs";
+import { admin, data, dev, until } from "./dev-cluster.mjs";
 
-const port = await freePorts(19_000, 18);
+const port = await reservePorts();
 await assert.rejects(dev(65_530, "--replicas=3"), /--port must be from 1 to 65527/);
 let { nodes, stop } = await dev(port, "--replicas=3", "--groups=2");
 assert.deepEqual(Object.keys(nodes), ["g0-0", "g0-1", "g0-2", "g1-0", "g1-1", "g1-2"]);

@@ -10,7 +10,7 @@ import { connect, uuidv7 } from "../../sdk/client/client.js";
 import { binary, data } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 
-const [node] = await cluster(7500, [1], {});
+const [node] = await cluster([1], {});
 const application = (version, fee) => `
   import { derived, mutation, query, queue, t, table } from "@flower/sdk";
   const items = table("items", { cents: t.int() });

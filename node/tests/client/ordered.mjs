@@ -8,7 +8,7 @@ import { until } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 import { issuer, jwt } from "./tokens.mjs";
 
-const nodes = await cluster(7000, [3, 1], { ...issuer, FLOWER_LIMIT_CALLER_RATE: "10000" });
+const nodes = await cluster([3, 1], { ...issuer, FLOWER_LIMIT_CALLER_RATE: "10000" });
 await nodes[0].flower("deploy -", readFileSync(new URL("editor-app.js", import.meta.url)));
 await nodes[0].flower("partition create acme --group 1");
 const urls = nodes.slice(0, 3).map(({ url }) => url);

@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { connect } from "../../sdk/client/client.js";
-import { admin, dev, freePorts, until } from "./dev-cluster.mjs";
+import { reservePorts } from "../ports.mjs";
+import { admin, dev, until } from "./dev-cluster.mjs";
 
-const port = await freePorts(19_500, 7);
+const port = await reservePorts();
 const { nodes, stop } = await dev(port, "--groups=2");
 const [first, second] = Object.values(nodes);
 await admin(first, "partitions", { name: "acme", group: 1 });

@@ -6,7 +6,7 @@ import { connect } from "../../sdk/client/client.js";
 import { until } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 
-const nodes = await cluster(7400, [1, 1], {});
+const nodes = await cluster([1, 1], {});
 await nodes[0].flower(
   "deploy -",
   `import { mutation, query, t, table } from "@flower/sdk";

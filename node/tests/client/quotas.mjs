@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { connect } from "../../sdk/client/client.js";
-import { admin, dev, freePorts, until } from "./dev-cluster.mjs";
+import { reservePorts } from "../ports.mjs";
+import { admin, dev, until } from "./dev-cluster.mjs";
 
-const { nodes, stop } = await dev(await freePorts(15_500, 7), "--groups=2");
+const { nodes, stop } = await dev(await reservePorts(), "--groups=2");
 const [node] = Object.values(nodes);
 await admin(node, "partitions", { name: "acme" });
 const setQuota = (quota) => admin(node, "partitions/quota", { name: "acme", ...quota });

@@ -9,7 +9,7 @@ import { until } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 import { issuer, jwt } from "./tokens.mjs";
 
-const [node] = await cluster(4500, [1], issuer);
+const [node] = await cluster([1], issuer);
 await node.flower("deploy -", readFileSync(new URL("editor-app.js", import.meta.url)));
 const service = connect(node.url, { token: secret("client") });
 const forever = () => new Promise(() => {});

@@ -5,7 +5,8 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { promisify } from "node:util";
-import { binary, data, freePorts, until } from "./dev-cluster.mjs";
+import { reservePorts } from "../ports.mjs";
+import { binary, data, until } from "./dev-cluster.mjs";
 
 export const secret = (name) => `${name}-${"0123456789abcdef".repeat(2)}`;
 const auth = `${data}/auth`;
@@ -78,8 +79,8 @@ async function form([first, ...others]) {
 }
 
 /** Starts groups of these sizes and returns all their nodes. */
-export async function cluster(base, sizes, env = {}) {
-  const first = await freePorts(base, 15);
+export async function cluster(sizes, env = {}) {
+  const first = await reservePorts();
   let count = 0;
   const groups = sizes.map((length, group) => Array.from({ length }, () => new Node(first + 3 * count++, group, env)));
   await Promise.all(groups.map(form));

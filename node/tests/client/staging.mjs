@@ -15,7 +15,7 @@ const app = (version, max = 1000) => `
   export const state = query((db) =>
     [${version}, db.items.by${version}.range().sum("n"), db.scaled.byValue.range().sum((cell) => cell.value)]);`;
 
-const nodes = await cluster(8500, [1, 1]);
+const nodes = await cluster([1, 1]);
 const deploy = (flags, source) => nodes[1].flower(`deploy ${flags}`, source);
 await assert.rejects(deploy("--stage -", app(1)), /without --stage/);
 await deploy("-", app(1));

@@ -34,7 +34,7 @@ const provider = createServer((_, response) => {
 });
 await once(provider.listen(0, "127.0.0.1").unref(), "listening");
 const issuer = { FLOWER_JWT_ISSUER: "issuer", FLOWER_JWT_AUDIENCE: "app" };
-const nodes = await cluster(8000, [3, 1], { ...issuer, FLOWER_JWT_JWKS_URL: `http://127.0.0.1:${provider.address().port}` });
+const nodes = await cluster([3, 1], { ...issuer, FLOWER_JWT_JWKS_URL: `http://127.0.0.1:${provider.address().port}` });
 const [first, follower, , other] = nodes;
 await first.flower("deploy -", readFileSync(new URL("users-app.js", import.meta.url)));
 await first.flower("partition create acme --group 1");

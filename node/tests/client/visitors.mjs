@@ -9,7 +9,7 @@ import { until } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 import { issuer, jwt } from "./tokens.mjs";
 
-const [node, other] = await cluster(5500, [1, 1], { ...issuer, FLOWER_LIMIT_WATCHES: "32" });
+const [node, other] = await cluster([1, 1], { ...issuer, FLOWER_LIMIT_WATCHES: "32" });
 const deploy = (file) => node.flower("deploy -", readFileSync(new URL(file, import.meta.url)));
 await deploy("editor-app.js");
 for (const [name, group] of [["near", 0], ["far", 1], ["other", 1]]) await node.flower(`partition create ${name} --group ${group}`);

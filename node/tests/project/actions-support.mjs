@@ -8,21 +8,12 @@ import { createInterface } from "node:readline";
 import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 import { connect } from "../../sdk/client/client.js";
-import { freePorts, until } from "../client/dev-cluster.mjs";
+import { until } from "../client/dev-cluster.mjs";
+import { reservePorts } from "../ports.mjs";
 import { project } from "./project.mjs";
 
 // The time limit of a call must not depend on the test machine's load.
 const ENV = { ...process.env, FLOWER_LIMIT_WALL_MS: "10000" };
-
-const reserved = new Set();
-
-/** The first of `count` free ports, which no other node of this test is about to take. */
-function reservePorts(count) {
-  return until(async () => {
-    const first = await freePorts(9_500, count);
-    return !reserved.has(first) && reserved.add(first) && first;
-  });
-}
 
 export const source = (file) => readFileSync(new URL(file, import.meta.url), "utf8");
 
@@ -73,7 +64,7 @@ export async function dev(t, dotenv, ...flags) {
   const cleanups = [];
   // The node must stop before its directory is removed.
   const files = project({ after: (run) => cleanups.push(run) }, { "app.js": source("actions-app.js"), ".env": dotenv }, { packages: false });
-  const port = await reservePorts(15);
+  const port = await reservePorts();
   const running = launch(t, ["--output=json", "dev", files.path("app.js"), `--data=${files.path("data")}`, `--port=${port}`, ...flags]);
   t.after(() => cleanups.map((run) => run()));
   const events = [];
@@ -102,7 +93,7 @@ export async function serve(t, dotenv, env) {
   const tokens = Object.fromEntries(["client", "admin", "peer"].map((name) => [`auth/${name}`, token(name)]));
   const cleanups = [];
   const { path, write } = project({ after: (run) => cleanups.push(run) }, { "app.js": source("actions-app.js"), ".env": dotenv, ...tokens }, { packages: false });
-  const port = await reservePorts(3);
+  const port = await reservePorts();
   const [url, address, adminUrl] = [`http://127.0.0.1:${port}`, `127.0.0.1:${port + 1}`, `http://127.0.0.1:${port + 2}`];
   const flags = `--listen=127.0.0.1 --advertise=${address} --client-port=${port} --peer-port=${port + 1} --admin-port=${port + 2}`;
   const shared = { FLOWER_AUTH_DIR: path("auth") };

@@ -6,6 +6,7 @@ import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { connect } from "../../sdk/client/client.js";
 import { start } from "../../sdk/testing.js";
+import { reservePorts } from "../ports.mjs";
 import { project } from "./project.mjs";
 
 const APP = `import { query } from "@flower/sdk";
@@ -95,10 +96,8 @@ test("warnings name source files and spare harmless library code", (t) => {
 
 test("flower dev follows every input and recovers from a failed build", { timeout: 120_000 }, async (t) => {
   const { path, write } = project(t, { "app.ts": APP, "lib/value.ts": "export const value = () => 1;" });
-  // The helper finds free ports.
-  const probe = await start(path("app.ts"));
-  await probe.stop();
-  const dev = spawn("flower", ["dev", path("app.ts"), "--output=json", "--port", new URL(probe.url).port]);
+  const port = await reservePorts();
+  const dev = spawn("flower", ["dev", path("app.ts"), "--output=json", `--port=${port}`]);
   t.after(() => dev.kill() && once(dev, "exit"));
   const lines = createInterface({ input: dev.stdout })[Symbol.asyncIterator]();
   const next = async (name) => {
@@ -106,11 +105,11 @@ test("flower dev follows every input and recovers from a failed build", { timeou
     assert.ok(event.event !== "failed" || name !== "started", event.message);
     return event.event === name ? event : next(name);
   };
-  assert.equal((await next("started")).consoleUrl, `${probe.adminUrl}/console/`);
+  assert.equal((await next("started")).consoleUrl, `http://127.0.0.1:${port + 2}/console/`);
   await next("deployed");
   write("lib/value.ts", "import n from '../data/n.json'; export const value = () => n;");
   assert.match((await next("failed")).message, /n\.json/);
-  const client = connect(probe.url);
+  const client = connect(`http://127.0.0.1:${port}`);
   assert.equal(await client.query("read"), 2);
   for (const n of [10, 20]) {
     write("data/n.json", `${n}`);

@@ -1,12 +1,11 @@
 // Runs an application on `flower dev`, for tests that need real nodes and commands.
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { once } from "node:events";
-import { createServer } from "node:net";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../sdk/client/client.js";
+import { reservePorts } from "../ports.mjs";
 import { project } from "./project.mjs";
 
 /** How long to wait for something that must happen. Only a failing test takes this long. */
@@ -26,23 +25,6 @@ export async function eventually(check) {
       if (Date.now() > deadline) throw error;
       await sleep(50);
     }
-  }
-}
-
-/**
- * The first of `count` consecutive free ports, below those that the kernel assigns by itself.
- * @param {number} count
- */
-export async function freePorts(count) {
-  const isFree = (port) =>
-    new Promise((resolve) => {
-      const server = createServer().once("error", () => resolve(false));
-      server.listen(port, "127.0.0.1", () => server.close(() => resolve(true)));
-    });
-  while (true) {
-    const first = randomInt(10_000, 19_000);
-    const free = await Promise.all(Array.from({ length: count }, (_, index) => isFree(first + index)));
-    if (free.every(Boolean)) return first;
   }
 }
 
@@ -75,7 +57,7 @@ export function launch(t, program, args, { cwd, env } = {}) {
  */
 export async function startDev(t, source, { replicas = 1, groups = 1, env } = {}) {
   const files = project(t, { "app.js": source }, { packages: false });
-  const port = await freePorts(3 * replicas * groups);
+  const port = await reservePorts();
   const args = ["dev", files.path("app.js"), "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
   // On a loaded machine, a call can exceed the default time limit.
   const dev = launch(t, "flower", args, { env: { FLOWER_LIMIT_WALL_MS: "10000", ...env } });

@@ -6,7 +6,8 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { eventually, freePorts, launch, startDev } from "./dev-cluster.mjs";
+import { reservePorts } from "../ports.mjs";
+import { eventually, launch, startDev } from "./dev-cluster.mjs";
 import { project } from "./project.mjs";
 
 const APP = `
@@ -39,7 +40,7 @@ function outline(spans, parent = PARENT, indent = "") {
 test("spans reach an OTLP receiver", async (t) => {
   const program = project(t, {}, { packages: false }).path("../receiver");
   execFileSync("go", ["build", "-buildvcs=false", "-o", program], { cwd: fileURLToPath(new URL("traces", import.meta.url)) });
-  const address = `127.0.0.1:${await freePorts(1)}`;
+  const address = `127.0.0.1:${await reservePorts()}`;
   async function startReceiver() {
     const started = launch(t, program, [address]);
     await eventually(() => assert.match(started.errors.join("\n"), /listening/));

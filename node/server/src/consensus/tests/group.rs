@@ -1,6 +1,8 @@
 //! Groups of nodes in one process, over loopback sockets and real files.
 
 mod hang;
+#[path = "../../../../tests/support/ports.rs"]
+mod ports;
 mod slow;
 mod snapshots;
 mod tail;
@@ -38,6 +40,10 @@ struct Running {
     node: Node,
     dir: Arc<tempfile::TempDir>,
     address: String,
+}
+
+fn unused_address() -> String {
+    format!("127.0.0.1:{}", ports::reserve_ports())
 }
 
 fn settings(listen: std::net::SocketAddr) -> NodeSettings {
@@ -87,9 +93,9 @@ impl Running {
             net,
             ..Env::real(Arc::new(disk)).unwrap()
         };
-        let listen = address.unwrap_or("127.0.0.1:0").parse().unwrap();
+        let address = address.map_or_else(unused_address, str::to_owned);
+        let listen = address.parse().unwrap();
         let node = Node::open(&env, settings(listen)).await.unwrap();
-        let address = node.consensus().unwrap().listening().to_string();
         Self {
             env,
             node,
@@ -501,10 +507,7 @@ async fn recovery_counts_only_unreachable_or_replaced_members_as_gone() {
         .local_addr()
         .map(|at| (hangs, at.to_string()))
         .unwrap();
-    let closed = {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        listener.local_addr().unwrap().to_string()
-    };
+    let closed = unused_address();
     let (me, token) = (node.member(), "a token of the tests");
     for (what, address, addressed, protocol, token, expected) in [
         ("it answers", &node.address, me, PROTOCOL, token, "answers"),
