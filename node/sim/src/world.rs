@@ -92,7 +92,7 @@ impl World {
             .rng_seed(shape.seed)
             .build();
         let seeds = SeedTree::from_number(shape.seed);
-        let auth = tempfile::tempdir().expect("a temporary folder");
+        let auth = temporary_folder();
         write_tokens(auth.path());
         let (audit, registry) = (Audit::default(), Registry::default());
         let mut places = BTreeMap::new();
@@ -353,6 +353,13 @@ fn is_sending_snapshot(live: &Live, to: Option<MemberId>) -> bool {
     let followers = live.consensus.as_ref().map(|c| c.report().followers);
     let mut followers = followers.unwrap_or_default().into_iter();
     followers.any(|follower| Some(follower.member) == to && follower.image.is_some())
+}
+
+/// Creates the folder on another thread. On this one, the simulated clock would give every process
+/// the same name, and collisions with other runs would draw from the seed's randomness.
+fn temporary_folder() -> tempfile::TempDir {
+    let created = std::thread::spawn(tempfile::tempdir).join();
+    created.expect("no panic").expect("a temporary folder")
 }
 
 fn write_tokens(dir: &Path) {
