@@ -255,7 +255,7 @@ impl ObjectStore for Bucket {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use flower_server::config::BackupSettings;
     use rand::SeedableRng;
 
@@ -267,28 +267,38 @@ mod tests {
         world::{Shape, World},
     };
 
+    /// A group of one node, on the host `a`, that backs up to a healthy store.
+    pub(crate) fn node_with_backups(seed: u64) -> (World, Bucket) {
+        let mut world = World::new(&Shape {
+            seed,
+            hosts: vec!["a".into()],
+            limits: NodeLimits::default(),
+            latency_ms: 1,
+            disk_bytes: 1 << 30,
+        });
+        world.configure(Some(BackupSettings {
+            store: Bucket::location(),
+            schedule: "0 2 * * *".parse().unwrap(),
+            drill_schedule: None,
+            retention_ms: 3_600_000,
+            interval: Duration::from_millis(200),
+        }));
+        let bucket = Bucket::new(
+            InMemory::new(),
+            StdRng::seed_from_u64(seed),
+            Service::HEALTHY,
+        );
+        bucket.install();
+        world.script(
+            |name, audit| async move { Cluster::new(&name, &audit).form(&["a".into()]).await },
+        );
+        (world, bucket)
+    }
+
     #[test]
     fn the_leader_rewrites_a_clock_record_that_a_delayed_upload_replaced() {
         entropy::with_seed(1, || {
-            let mut world = World::new(&Shape {
-                seed: 1,
-                hosts: vec!["a".into()],
-                limits: NodeLimits::default(),
-                latency_ms: 1,
-                disk_bytes: 1 << 30,
-            });
-            world.configure(Some(BackupSettings {
-                store: Bucket::location(),
-                schedule: "0 2 * * *".parse().unwrap(),
-                drill_schedule: None,
-                retention_ms: 3_600_000,
-                interval: Duration::from_millis(200),
-            }));
-            let bucket = Bucket::new(InMemory::new(), StdRng::seed_from_u64(1), Service::HEALTHY);
-            bucket.install();
-            world.script(|name, audit| async move {
-                Cluster::new(&name, &audit).form(&["a".into()]).await
-            });
+            let (mut world, bucket) = node_with_backups(1);
             let path = Path::from("simulated/simulated/g0/r0/clock.json");
             let record = || {
                 let read = async { bucket.objects.get(&path).await?.bytes().await };

@@ -30,6 +30,8 @@ pub mod node;
 pub mod operator;
 pub mod plan;
 pub mod process;
+#[cfg(test)]
+mod regressions;
 mod restore;
 pub mod scenes;
 pub mod seeds;

@@ -36,15 +36,7 @@ pub(crate) fn check(
     source: &Source,
     mut rng: StdRng,
 ) -> Result<(), String> {
-    let mut world = World::new(&Shape {
-        seed: rng.random(),
-        hosts: vec![HOST.into()],
-        limits: NodeLimits::default(),
-        latency_ms: 1,
-        disk_bytes: 1 << 30,
-    });
-    // A day later, the node does not wait for the source to extend its window.
-    world.places[HOST].controls.set_wall(DAY_MS as i64);
+    let mut world = empty_node(rng.random());
     for copy in copies {
         let store_rng = StdRng::from_rng(&mut rng);
         let bucket = Bucket::new(copy.objects.fork(), store_rng, Service::HEALTHY);
@@ -74,6 +66,20 @@ pub(crate) fn check(
         }
     }
     Ok(())
+}
+
+/// A simulation of the node to restore on.
+pub(crate) fn empty_node(seed: u64) -> World {
+    let world = World::new(&Shape {
+        seed,
+        hosts: vec![HOST.into()],
+        limits: NodeLimits::default(),
+        latency_ms: 1,
+        disk_bytes: 1 << 30,
+    });
+    // A day later, the node does not wait for the source to extend its window.
+    world.places[HOST].controls.set_wall(DAY_MS as i64);
+    world
 }
 
 fn targets(copy: &ArchiveCopy, window: &Window, source: &Source, rng: &mut StdRng) -> Vec<Target> {
@@ -122,7 +128,7 @@ fn window(world: &mut World) -> Result<Option<Window>, String> {
 }
 
 /// Restores on the node, and empties it again.
-fn restore(world: &mut World, target: Target) -> Result<Restored, String> {
+pub(crate) fn restore(world: &mut World, target: Target) -> Result<Restored, String> {
     let restored = world
         .script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);

@@ -2,6 +2,7 @@
 //!
 //! - Injected bugs (breaks), which prove that the simulator detects violations. Each omits or
 //!   inverts one step that a guarantee depends on.
+//! - Reverted fixes, which prove that a regression test detects its bug.
 //! - Counters of the states that a campaign must reach.
 //! - A record of the votes that members may have sent, which only the members can observe.
 //! - Substitutes for services that a node reaches without its `Env`, such as the backup store.
@@ -104,6 +105,18 @@ pub enum FeatureBug {
     WrongClockTrusted,
 }
 
+/// A fix that its regression test can revert.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Fix {
+    /// A forwarded call's outcome stays unknown when the next leader rejects its retry.
+    OutcomeStaysUnknown,
+    /// The archive records a clock that goes back between two uploads.
+    SetbackRecorded,
+    /// A watch update starts at the last revision that its client received.
+    UpdateStartsAtLastSent,
+}
+
 #[cfg(feature = "sim")]
 mod switched {
     use std::{
@@ -113,7 +126,7 @@ mod switched {
         collections::BTreeMap,
     };
 
-    use super::{Break, FeatureBug};
+    use super::{Break, FeatureBug, Fix};
 
     /// A vote: its term, its candidate, and whether that candidate is the leader.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -128,6 +141,7 @@ mod switched {
         static FORGOTTEN: RefCell<Option<String>> = const { RefCell::new(None) };
         static BROKEN: Cell<Option<Break>> = const { Cell::new(None) };
         static INJECTED: Cell<Option<FeatureBug>> = const { Cell::new(None) };
+        static REVERTED: Cell<Option<Fix>> = const { Cell::new(None) };
         static SUBSTITUTE: RefCell<Option<Box<dyn Any>>> = const { RefCell::new(None) };
         static REACHED: RefCell<BTreeMap<&'static str, u64>> = const { RefCell::new(BTreeMap::new()) };
     }
@@ -154,6 +168,16 @@ mod switched {
     /// Like [`set`], for a [`FeatureBug`].
     pub fn inject(bug: Option<FeatureBug>) {
         INJECTED.set(bug);
+    }
+
+    /// Whether this thread's simulation runs without this fix.
+    pub fn is_reverted(fix: Fix) -> bool {
+        REVERTED.get() == Some(fix)
+    }
+
+    /// Sets or clears the reverted fix of this thread's simulation.
+    pub fn revert(fix: Option<Fix>) {
+        REVERTED.set(fix);
     }
 
     /// The substitute that this thread's simulation has set, if it has type `T`.
@@ -212,14 +236,21 @@ mod switched {
 
 #[cfg(feature = "sim")]
 pub use switched::{
-    inject, is_broken, is_injected, reach, set, set_substitute, substitute, take_reached,
-    vote_forgotten, vote_found, vote_told,
+    inject, is_broken, is_injected, is_reverted, reach, revert, set, set_substitute, substitute,
+    take_reached, vote_forgotten, vote_found, vote_told,
 };
 
 /// Always false without the `sim` feature.
 #[cfg(not(feature = "sim"))]
 #[inline]
 pub const fn is_injected(_: FeatureBug) -> bool {
+    false
+}
+
+/// Always false without the `sim` feature.
+#[cfg(not(feature = "sim"))]
+#[inline]
+pub const fn is_reverted(_: Fix) -> bool {
     false
 }
 

@@ -6,7 +6,7 @@ use anyhow::Result;
 use flower_api::limits::MIB;
 use flower_store::{
     LogReader,
-    sabotage::{FeatureBug, is_injected},
+    sabotage::{FeatureBug, Fix, is_injected, is_reverted},
 };
 
 use super::{
@@ -147,7 +147,7 @@ impl Leader {
         let (head, mut clock) = {
             let state = self.state.lock();
             let (mut head, mut clock) = (state.catalog.head.clone(), state.catalog.clock.clone());
-            if let Some(setback) = setback {
+            if let Some(setback) = setback.filter(|_| !is_reverted(Fix::SetbackRecorded)) {
                 clock.open(setback);
             }
             clock.observe(head.end(), &end, 2 * heartbeat_ms);

@@ -15,6 +15,7 @@ use flower_engine::{
     LogScope,
     sequencer::{Command, Mutation, Refusal, Reply},
 };
+use flower_store::sabotage::{Fix, is_reverted};
 use http::{HeaderName, HeaderValue, Method, Request};
 use http_body_util::Full;
 use serde::de::DeserializeOwned;
@@ -149,6 +150,7 @@ impl Router {
         origin: &Origin,
         maybe: bool,
     ) -> Result<Result<Routed, Box<Problem>>, Outcome> {
+        let maybe = maybe && !is_reverted(Fix::OutcomeStaysUnknown);
         match relay::send(&self.relay, leader, call, origin, self.left(origin)).await {
             Relayed::Response(Ok(reply)) => Ok(Ok(Routed::Here(Box::new(reply)))),
             Relayed::Response(Err(p))

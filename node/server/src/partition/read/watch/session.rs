@@ -14,7 +14,10 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::partition::Partition;
-use flower_store::StateView;
+use flower_store::{
+    StateView,
+    sabotage::{Fix, is_reverted},
+};
 use futures::{StreamExt, stream::FuturesUnordered};
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 
@@ -428,6 +431,9 @@ impl Session {
         let frame = match (changes.is_empty(), first || reloaded) {
             (true, false) => return Ok(Attempt::Nothing),
             (true, true) => frame.and_same(revision),
+            (false, _) if is_reverted(Fix::UpdateStartsAtLastSent) => {
+                frame.step(reached, revision, &changes, &patches)
+            }
             // Start from the last revision sent: the client is not notified of revisions that
             // changed nothing for it.
             (false, _) => frame.step(self.outbox.sent(), revision, &changes, &patches),
