@@ -3,8 +3,11 @@
 use std::{
     collections::BTreeMap,
     io,
+    num::NonZeroUsize,
     path::PathBuf,
     process::ExitCode,
+    sync::atomic::{AtomicU64, Ordering},
+    thread,
     time::{Duration, Instant},
 };
 
@@ -34,6 +37,9 @@ struct Args {
     /// Run seeds for this many seconds; overrides --seeds.
     #[arg(long)]
     budget: Option<u64>,
+    /// Number of seeds that a campaign runs at once. One per core by default, or one with --log.
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
     /// Simulated seconds of load and faults per seed.
     #[arg(long, default_value_t = seeds::SECONDS)]
     seconds: u64,
@@ -237,24 +243,8 @@ fn campaign(args: &Args) -> bool {
         first_seed: first,
         ..Total::default()
     };
-    let begun = Instant::now();
-    let mut seed = first;
-    loop {
-        let enough = match args.budget {
-            Some(seconds) => begun.elapsed() >= Duration::from_secs(seconds),
-            None => total.worlds >= args.seeds,
-        };
-        if enough {
-            break;
-        }
-        let verdict = run_seed(args, seed, None).unwrap_or_else(|error| Verdict {
-            seed,
-            failure: Some(error.to_string()),
-            ..Verdict::default()
-        });
-        report(args, &verdict, begun.elapsed());
+    for verdict in run_seeds(args, first) {
         total.add(&verdict);
-        seed += 1;
     }
     if total.worlds >= seeds::ENOUGH_TO_REACH_ALL {
         let reached = |state: &&&str| !total.reached.contains_key(**state);
@@ -299,6 +289,48 @@ fn campaign(args: &Args) -> bool {
         }
     }
     good
+}
+
+/// Runs consecutive seeds in parallel, and reports each as it ends. Returns the verdicts in the
+/// order of their seeds. A seed that has started always runs to its end.
+fn run_seeds(args: &Args, first: u64) -> Vec<Verdict> {
+    let (begun, started) = (Instant::now(), AtomicU64::new(0));
+    let next_seed = || {
+        let take = || started.fetch_add(1, Ordering::Relaxed);
+        let number = match args.budget {
+            Some(seconds) => (begun.elapsed() < Duration::from_secs(seconds)).then(take),
+            None => Some(take()).filter(|number| *number < args.seeds),
+        };
+        number.map(|number| first + number)
+    };
+    let run = |seed| {
+        let verdict = run_seed(args, seed, None).unwrap_or_else(|error| Verdict {
+            seed,
+            failure: Some(error.to_string()),
+            ..Verdict::default()
+        });
+        report(args, &verdict, begun.elapsed());
+        verdict
+    };
+    let work = || std::iter::from_fn(next_seed).map(run).collect::<Vec<_>>();
+    let mut verdicts: Vec<Verdict> = thread::scope(|scope| {
+        let workers: Vec<_> = (0..jobs(args)).map(|_| scope.spawn(work)).collect();
+        workers
+            .into_iter()
+            .flat_map(|worker| worker.join().expect("a worker does not panic"))
+            .collect()
+    });
+    verdicts.sort_by_key(|verdict| verdict.seed);
+    verdicts
+}
+
+fn jobs(args: &Args) -> usize {
+    match args.jobs {
+        Some(jobs) => jobs.get(),
+        // The logs of parallel runs would be interleaved.
+        None if args.log => 1,
+        None => thread::available_parallelism().map_or(1, NonZeroUsize::get),
+    }
 }
 
 /// Runs one simulation in a child process.

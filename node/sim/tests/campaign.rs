@@ -1,100 +1,97 @@
-//! The part of the campaign that every test run includes: regression seeds pass, runs are
-//! deterministic, and each injected bug is caught by the seed that finds it fastest, which passes
-//! without the bug.
+//! Campaigns are deterministic: a seed reproduces its run, however many others run beside it.
 
-use std::{collections::BTreeSet, path::Path};
+use std::{path::Path, process::Command};
 
 use flower_sim::{
-    bug::Bug,
     campaign::{Settings, Verdict},
     process, seeds, told,
 };
-use flower_store::sabotage::Break;
+use serde_json::{Value, json};
 
-fn settings(seed: u64, broken: Option<Break>) -> Settings {
+pub fn settings(seed: u64) -> Settings {
     Settings {
         seed,
         seconds: seeds::SECONDS,
-        broken,
+        broken: None,
         log: false,
         trace: false,
     }
 }
 
-fn program() -> &'static Path {
+pub fn program() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_flower-sim"))
 }
 
-fn good(seed: u64) -> Verdict {
-    let verdict = process::run(program(), &settings(seed, None)).unwrap();
-    let is_good = verdict.failure.is_none() && verdict.written > 0 && verdict.read > 0;
-    assert!(is_good, "{}", told::story(&verdict, seeds::SECONDS));
-    verdict
+/// Asserts that a run did some work and violated nothing.
+pub fn assert_passed(verdict: &Verdict) {
+    let passed = verdict.failure.is_none() && verdict.written > 0 && verdict.read > 0;
+    assert!(passed, "{}", told::story(verdict, seeds::SECONDS));
 }
 
 #[test]
-fn every_state_is_reached() {
-    let rest = 1..=seeds::ENOUGH_TO_REACH_ALL;
-    let mut missing = BTreeSet::from_iter(seeds::MUST_REACH.iter().copied());
-    for seed in seeds::REACH_MOST.iter().copied().chain(rest) {
-        let reached = good(seed).reached;
-        missing.retain(|state| !reached.contains_key(*state));
-        if missing.is_empty() {
-            return;
-        }
-    }
-    panic!("no run reaches {missing:?}");
+fn seed_1_reproduces_its_run() {
+    assert_passed(&process::run_twice(program(), &settings(1)).unwrap());
 }
 
 #[test]
-fn regression_seeds_pass() {
-    for (seed, _) in seeds::PAST {
-        good(*seed);
-    }
+fn seed_2_reproduces_its_run() {
+    assert_passed(&process::run_twice(program(), &settings(2)).unwrap());
 }
 
-#[test]
-fn a_seed_reproduces_its_run() {
-    for seed in seeds::TWICE {
-        let verdict = process::run_twice(program(), &settings(*seed, None)).unwrap();
-        let story = told::story(&verdict, seeds::SECONDS);
-        assert!(verdict.failure.is_none(), "{story}");
-    }
+/// The output of a campaign.
+#[derive(Debug, PartialEq)]
+struct Output {
+    exit_code: Option<i32>,
+    /// In the order of their seeds.
+    verdicts: Vec<Value>,
+    total: Value,
 }
 
-#[test]
-fn injected_bugs_are_caught() {
-    for (broken, first, count) in seeds::CATCHES {
-        let caught = (*first..first + count).find(|seed| {
-            let verdict = process::run(program(), &settings(*seed, Some(*broken))).unwrap();
-            verdict.failure.is_some()
-        });
-        let seed = caught.unwrap_or_else(|| panic!("{} is not caught", broken.name()));
-        // The failure must come from the injected bug.
-        good(seed);
+fn campaign(command: &mut Command) -> Output {
+    let output = command.args(["--output", "json"]).output().unwrap();
+    let lines = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
+    let mut verdicts: Vec<Value> = lines.map(Result::unwrap).collect();
+    let mut total = verdicts.pop().expect("the last line has the totals");
+    // The checkout may change while the test runs.
+    total["commit"].take();
+    verdicts.sort_by_key(|verdict| verdict["seed"].as_u64());
+    Output {
+        exit_code: output.status.code(),
+        verdicts,
+        total,
     }
 }
 
 #[test]
-#[ignore = "takes minutes; `cargo e2e test --all` runs it"]
-fn feature_checkers_detect_their_injected_bugs() {
-    for (name, checker) in [
-        ("unique-not-validated", "unique index: "),
-        ("totals-not-validated", "totals: "),
-        ("receipts-shared", "end users: "),
-        ("expiry-ignored", "end users: "),
-        ("timestamp-follows-clock", "timestamps: "),
-        ("clock-not-compared", "timestamps: "),
-        ("upload-error-ignored", "restores: "),
-        ("restore-overshoots", "restores: "),
-        ("wrong-clock-trusted", "restores: "),
-    ] {
-        let bug = Bug::named(name).unwrap();
-        let mut suitable = (1..=200).filter(|seed| bug.may_show_in(*seed, seeds::SECONDS));
-        let caught = suitable.find(|seed| {
-            let verdict = process::run_with(program(), &settings(*seed, None), Some(bug)).unwrap();
-            verdict.failure.is_some_and(|why| why.starts_with(checker))
-        });
-        good(caught.unwrap_or_else(|| panic!("{name} is not caught")));
-    }
+fn results_do_not_depend_on_the_number_of_jobs() {
+    let [serial, parallel] = ["1", "4"].map(|jobs| {
+        let seeds = ["--seed", "1", "--seeds", "4", "--seconds", "1"];
+        campaign(Command::new(program()).args(seeds).args(["--jobs", jobs]))
+    });
+    assert_eq!(serial.exit_code, Some(0), "{serial:?}");
+    assert_eq!(serial.verdicts.len(), 4);
+    assert_eq!(serial, parallel);
+}
+
+/// Runs a campaign from seed 5 whose runs all crash, because they have no temporary folder.
+fn crashing_campaign(limit: [&str; 2]) -> Output {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = Command::new(program());
+    command.env("TMPDIR", dir.path().join("missing"));
+    campaign(command.args(["--seed", "5", "--jobs", "3"]).args(limit))
+}
+
+#[test]
+fn a_parallel_campaign_reports_every_failed_seed() {
+    let output = crashing_campaign(["--seeds", "7"]);
+    assert_eq!(output.exit_code, Some(1));
+    assert_eq!(output.verdicts.len(), 7);
+    assert_eq!(output.total["failed"], json!([5, 6, 7, 8, 9, 10, 11]));
+}
+
+#[test]
+fn a_budget_drops_no_seed_that_has_started() {
+    let output = crashing_campaign(["--budget", "1"]);
+    let seeds: Vec<usize> = (5..).take(output.verdicts.len()).collect();
+    assert_eq!(output.total["failed"], json!(seeds));
 }

@@ -1,8 +1,10 @@
 //! Injected bugs with a dedicated scenario, which must pass for every seed without the bug and fail
 //! with it.
 
-use flower_sim::{directed, seeds};
+use flower_sim::{bug::Bug, directed};
 use flower_store::sabotage::Break;
+
+use crate::searches;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=5;
 
@@ -18,20 +20,20 @@ fn assert_detected(broken: Break) {
 }
 
 #[test]
-fn dedicated_scenarios_catch_their_injected_bugs() {
-    for broken in Break::ALL.into_iter().filter(|b| directed::is_made_for(*b)) {
-        assert_detected(broken);
-    }
+fn a_dedicated_scenario_catches_a_wiped_node_that_votes() {
+    assert_detected(Break::WipedNodeVotes);
 }
 
 #[test]
-fn every_injected_bug_has_a_seed_or_a_dedicated_scenario() {
-    for broken in Break::ALL {
-        let caught = seeds::CATCHES.iter().any(|(one, ..)| *one == broken);
-        assert!(
-            caught != directed::is_made_for(broken),
-            "{} must be either in CATCHES or have a directed scenario",
-            broken.name()
-        );
-    }
+fn a_dedicated_scenario_catches_a_checkpoint_ahead_of_the_log() {
+    assert_detected(Break::CheckpointAheadOfLog);
+}
+
+#[test]
+fn every_injected_bug_has_a_search_or_a_dedicated_scenario() {
+    let unsearched: Vec<Bug> = Bug::all()
+        .filter(|bug| !searches::bugs().contains(bug))
+        .collect();
+    let dedicated = [Break::CheckpointAheadOfLog, Break::WipedNodeVotes];
+    assert_eq!(unsearched, dedicated.map(Bug::Core));
 }

@@ -133,10 +133,10 @@ async fn settled_events(cluster: &Cluster) -> Vec<Event> {
     events
 }
 
-fn seeds(count: u64) -> std::ops::Range<u64> {
-    let setting = |name, default| std::env::var(name).map_or(default, |n| n.parse().unwrap());
-    let first = setting("JOB_FIRST_SEED", 1);
-    first..first + setting("JOB_SEEDS", count)
+fn seeds() -> std::ops::Range<u64> {
+    let setting = |name| std::env::var(name).map_or(1, |n| n.parse().unwrap());
+    let first = setting("JOB_FIRST_SEED");
+    first..first + setting("JOB_SEEDS")
 }
 
 fn simulate(seed: u64) -> Vec<Event> {
@@ -173,22 +173,25 @@ fn simulate(seed: u64) -> Vec<Event> {
     events
 }
 
+/// Runs one seed and checks its events.
+pub fn assert_jobs_take_effect_once(seed: u64) {
+    let events = entropy::with_seed(seed, move || simulate(seed));
+    assert_eq!(violation(&events, JOBS), None, "seed {seed}");
+
+    // The checker must notice a lost event, a repeated event and a stale token.
+    let at = |kind| events.iter().position(|event| event.kind == kind).unwrap();
+    let [mut lost, mut repeated, mut stale] = [(); 3].map(|()| events.clone());
+    lost.remove(at("finished"));
+    repeated.insert(0, events[at("fired")].clone());
+    stale[at("finished")].token = Some(0);
+    assert!(
+        [lost, repeated, stale]
+            .iter()
+            .all(|bad| violation(bad, JOBS).is_some())
+    );
+}
+
 #[test]
 fn every_job_takes_effect_once() {
-    for seed in seeds(3) {
-        let events = entropy::with_seed(seed, move || simulate(seed));
-        assert_eq!(violation(&events, JOBS), None, "seed {seed}");
-
-        // The checker must notice a lost event, a repeated event and a stale token.
-        let at = |kind| events.iter().position(|event| event.kind == kind).unwrap();
-        let [mut lost, mut repeated, mut stale] = [(); 3].map(|()| events.clone());
-        lost.remove(at("finished"));
-        repeated.insert(0, events[at("fired")].clone());
-        stale[at("finished")].token = Some(0);
-        assert!(
-            [lost, repeated, stale]
-                .iter()
-                .all(|bad| violation(bad, JOBS).is_some())
-        );
-    }
+    seeds().for_each(assert_jobs_take_effect_once);
 }

@@ -3,6 +3,7 @@
 mod bounds;
 mod campaign;
 mod failover;
+mod forecast;
 mod injected_bugs;
 mod jobs;
 mod lost_syncs;
@@ -12,5 +13,6 @@ mod recover;
 mod reordering;
 mod retention;
 mod scenarios;
+mod searches;
 mod smoke;
 mod snapshots;

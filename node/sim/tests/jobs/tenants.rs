@@ -332,7 +332,7 @@ fn check(world: &mut World, tenants: [(&'static str, (Clients, Watched)); 2]) {
 
 #[test]
 fn tenants_stay_consistent_while_moves_are_interrupted() {
-    for seed in crate::jobs::seeds(2) {
+    for seed in crate::jobs::seeds() {
         println!("seed {seed}");
         entropy::with_seed(seed, move || simulate(seed, false));
     }
@@ -340,7 +340,7 @@ fn tenants_stay_consistent_while_moves_are_interrupted() {
 
 #[test]
 fn tenants_stay_consistent_while_a_group_leaves_and_returns() {
-    for seed in crate::jobs::seeds(1) {
+    for seed in crate::jobs::seeds() {
         println!("seed {seed}");
         entropy::with_seed(seed, move || simulate(seed, true));
     }
