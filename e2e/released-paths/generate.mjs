@@ -1,8 +1,8 @@
 // Prints the public paths of crates as calls of the macros in src/lib.rs. In a checkout of a release:
 //
 //   RUSTC_BOOTSTRAP=1 RUSTDOCFLAGS='-Zunstable-options --output-format=json --document-hidden-items' \
-//     cargo doc --no-deps --lib -p flower-api -p flower-engine …
-//   node generate.mjs target/doc/*.json > src/COMMIT.rs
+//     cargo doc --workspace --no-deps --lib
+//   node generate.mjs target/doc/flower_{api,cli,engine,load,node,operator,server,store}.json > src/COMMIT.rs
 import { readFileSync } from "node:fs";
 
 /** @typedef {{ id: number, name: string, attrs: unknown[], visibility: unknown, inner: any }} Item */
@@ -29,7 +29,8 @@ const publicItems = (ids) => ids.map((id) => index[id]).filter((item) => item?.v
 function exported(module) {
   return publicItems(module.inner.module.items).flatMap((item) => {
     const { use } = item.inner;
-    if (use?.is_glob) return exported(index[use.id]);
+    // The names in another crate's module are listed under that crate.
+    if (use?.is_glob) return index[use.id] ? exported(index[use.id]) : [];
     return [use ? [use.name, index[use.id]] : [item.name, item]];
   });
 }

@@ -4,8 +4,8 @@
 //! methods and associated constants. It does not check signatures, trait implementations, or
 //! members that need type arguments. `generate.mjs` writes the lists.
 //!
-//! A new field or variant of a released type also fails. Where one is intended, as in the CRDs, add
-//! `..` or `| _` to the type's line.
+//! A new field or variant of a released type also fails. Types that mirror a growing format, such
+//! as the report, the manifest and the CRDs, are exempt: their lines end in `..` or `| _`.
 
 #![cfg(feature = "check")]
 #![allow(unused, deprecated)]
@@ -48,3 +48,4 @@ macro_rules! variants {
 }
 
 include!("26cf4d7.rs");
+include!("ddbd74a.rs");
