@@ -1,123 +1,115 @@
 //! Data written by released versions opens without loss.
 //!
 //! Each folder here holds an application as one release stored it: the data directory of a single
-//! member, killed with entries past its last checkpoint; an export or a backup archive of the same
-//! state; and the expected results. Never regenerate these files.
+//! member, killed with entries past its last checkpoint; an export and, after the first release, a
+//! backup archive of the same state; and the expected results. Never regenerate these files.
 
 mod archive;
+mod features;
 mod paths;
+mod sample;
 
-use std::{
-    path::{Path, PathBuf},
-    process::Command,
-    sync::Arc,
-};
+use std::{collections::BTreeMap, ops::Bound::Unbounded, path::Path, sync::Arc};
 
-use flower_server::{
-    env::{Clock, Env, Fut, Mono, RealClock},
-    users::tokens::Tokens,
-};
-use flower_store::RealDisk;
-use serde_json::Value;
-use tempfile::TempDir;
+use flower_engine::{Direction, Space, View};
+use flower_store::{RealDisk, State};
+use serde_json::{Value, json};
 
-use crate::{
-    common,
-    support::{self, TestNode, quick, until},
-};
+use crate::{common, support::quick};
+use sample::{AE76E98, DDBD74A, Sample, V26CF4D7, admin};
 
-/// Shortly after the fixtures were written, so that their receipts have not expired.
-const NOW_MS: u64 = 1_798_156_900_000;
-
-struct FixedClock(RealClock);
-
-impl Clock for FixedClock {
-    fn wall_ms(&self) -> u64 {
-        NOW_MS
-    }
-    fn mono(&self) -> Mono {
-        self.0.mono()
-    }
-    fn sleep_until(&self, at: Mono) -> Fut<'static, ()> {
-        self.0.sleep_until(at)
-    }
-}
-
-fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/released/ae76e98")
-        .join(name)
-}
-
-fn expected() -> Value {
-    serde_json::from_slice(&std::fs::read(fixture("expected.json")).unwrap()).unwrap()
-}
-
-fn unpack(into: &Path) {
-    std::fs::create_dir_all(into).unwrap();
-    let mut tar = Command::new("tar");
-    tar.arg("-xzf")
-        .arg(fixture("data.tar.gz"))
-        .arg("--strip-components=1");
-    assert!(tar.current_dir(into).status().unwrap().success());
-}
-
-async fn start(dir: TempDir) -> TestNode {
-    let mut env = Env::real(Arc::new(RealDisk::open(dir.path()).unwrap())).unwrap();
-    env.clock = Arc::new(FixedClock(RealClock::new()));
-    TestNode::start_in(env, Arc::new(dir), quick(), Tokens::off()).await
-}
-
-async fn check(node: &TestNode) {
-    until("the node is ready", async || node.http.report().await.ready).await;
-    let expected = expected();
-    let retry = &expected["retry"];
-    let (name, key) = (
-        retry["name"].as_str().unwrap(),
-        retry["key"].as_str().unwrap(),
-    );
-    let replayed = node.http.mutate(name, key, retry["args"].clone()).await;
-    assert_eq!(replayed.ok(), retry["result"]);
-    for query in expected["queries"].as_array().unwrap() {
-        let name = query["name"].as_str().unwrap();
-        let got = node.http.query(name, "fresh", query["args"].clone()).await;
-        assert_eq!(got.ok(), query["result"], "{name}");
-    }
-    let placed = node
-        .http
-        .mutate(name, "a-new-key", retry["args"].clone())
-        .await;
-    assert!(placed.ok().as_str() > retry["result"].as_str());
-}
+const SAMPLES: [Sample; 3] = [AE76E98, V26CF4D7, DDBD74A];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_data_directory_opens() {
-    let dir = tempfile::tempdir().unwrap();
-    unpack(dir.path());
-    check(&start(dir).await).await;
+    for sample in SAMPLES {
+        let node = sample.open(quick()).await;
+        sample.check_queries(&node.http, |_| true).await;
+        sample.check_retry(&node.http).await;
+        node.running.stop().await.unwrap();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_export_imports() {
-    let node = start(tempfile::tempdir().unwrap()).await;
-    node.bootstrap(1).await.ok();
-    let (file, admin) = (
-        fixture("export.ndjson"),
-        format!("http://{}", node.http.admin),
-    );
-    common::json(&["import", file.to_str().unwrap(), "--admin-url", &admin]);
-    check(&node).await;
+    for sample in SAMPLES {
+        let node = sample.start(tempfile::tempdir().unwrap(), quick()).await;
+        node.bootstrap(1).await.ok();
+        let file = sample.file("export.ndjson");
+        admin(&node, &["import", file.to_str().unwrap()]);
+        sample::until_ready(&node).await;
+        let exported = |partition: &str| partition == "_";
+        sample.check_queries(&node.http, exported).await;
+        sample.check_retry(&node.http).await;
+        node.running.stop().await.unwrap();
+    }
 }
 
 #[test]
 fn a_released_data_directory_is_served_at_another_address() {
-    let dir = tempfile::tempdir().unwrap();
-    unpack(&dir.path().join("moved"));
-    let node = common::Node::start(dir.path(), "moved", &[]);
-    node.report("it is ready", |report| report.ready);
-    for query in expected()["queries"].as_array().unwrap() {
-        let (name, args) = (query["name"].as_str().unwrap(), query["args"].to_string());
-        let got = common::json(&["query", name, &args, "--url", &node.client()]);
-        assert_eq!(got["result"], query["result"], "{name}");
+    for sample in SAMPLES {
+        let dir = tempfile::tempdir().unwrap();
+        sample.unpack_into("data", &dir.path().join("moved"));
+        sample.check_process(&common::Node::start(dir.path(), "moved", &[]));
     }
+}
+
+#[test]
+fn the_partitions_of_a_release_without_quotas_are_measured_and_limited() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("node");
+    V26CF4D7.unpack_into("data", &data);
+    let mut node = common::Node::start(dir.path(), "node", &[]);
+    node.report("it is ready", |report| report.ready);
+    let listed = common::eventually("the partitions are measured", || {
+        let list = node.ok("partition list");
+        let rows = list["partitions"].as_array().unwrap().iter();
+        rows.map(|row| {
+            Some((
+                row["name"].as_str()?.into(),
+                row["usage"]["storedBytes"].as_u64()?,
+            ))
+        })
+        .collect::<Option<BTreeMap<String, u64>>>()
+    });
+    assert_eq!(node.stop(), Some(0));
+    assert_eq!(listed, sizes(&data));
+    let format = || {
+        let identity = std::fs::read(data.join("identity.json")).unwrap();
+        serde_json::from_slice::<Value>(&identity).unwrap()["format"].take()
+    };
+    assert_eq!(format(), 4, "an upgrade alone keeps feature level 3");
+
+    node.restart(&[]);
+    node.report("it is ready", |report| report.ready);
+    let (name, bytes) = listed.iter().find(|(name, _)| *name != "_").unwrap();
+    common::eventually("it is measured again", || {
+        let set = node.ok(&format!("partition quota {name} --stored-bytes {bytes}"));
+        (set["usage"]["storedBytes"] == *bytes).then_some(())
+    });
+    let sale = json!({ "receipt": "new", "shop": "new", "cents": 1 });
+    node.fails(
+        &format!("call sell {sale} --partition {name}"),
+        "storage-quota-exceeded",
+    );
+    assert_eq!(format(), 5);
+}
+
+/// The stored bytes of each partition in a data directory, by reading all of its records.
+fn sizes(dir: &Path) -> BTreeMap<String, u64> {
+    let disk = Arc::new(RealDisk::open(dir).unwrap());
+    let (state, _) = State::open(disk, 1 << 20, 0).unwrap();
+    let mut sizes = BTreeMap::new();
+    for space in [Space::Data, Space::Index, Space::Readers, Space::Cells] {
+        let add = &mut |key: &[u8], value: &[u8]| {
+            let name = String::from_utf8_lossy(key.split(|byte| *byte == 0).next().unwrap());
+            *sizes.entry(name.into_owned()).or_default() += (key.len() + value.len()) as u64;
+            true
+        };
+        let scanned = state
+            .view()
+            .scan(space, Unbounded, Unbounded, Direction::Forward, add);
+        scanned.unwrap();
+    }
+    sizes
 }

@@ -1,0 +1,188 @@
+//! The files of one release, and the checks that apply to every release.
+
+use std::{
+    path::{Path, PathBuf},
+    process::Command,
+    sync::Arc,
+};
+
+use flower_server::{
+    config::ServeSettings,
+    env::{Clock, Env, Fut, Mono, RealClock},
+    users::tokens::Tokens,
+};
+use flower_store::RealDisk;
+use http::Method;
+use serde::Deserialize;
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::{
+    common,
+    support::{Http, TestNode, until},
+};
+
+/// The data that a release wrote.
+#[derive(Debug, Clone, Copy)]
+pub struct Sample {
+    pub commit: &'static str,
+    /// The time on the clock of in-process nodes. It is shortly after the sample was written, so
+    /// that its receipts have not expired.
+    pub now_ms: u64,
+}
+
+pub const AE76E98: Sample = Sample {
+    commit: "ae76e98",
+    now_ms: 1_798_156_900_000,
+};
+pub const V26CF4D7: Sample = Sample {
+    commit: "26cf4d7",
+    now_ms: 1_798_362_500_000,
+};
+pub const DDBD74A: Sample = Sample {
+    commit: "ddbd74a",
+    now_ms: 1_798_574_200_000,
+};
+
+/// The contents of `expected.json`.
+#[derive(Deserialize)]
+struct Expected {
+    queries: Vec<Query>,
+    retry: Retry,
+    /// A mutation that must succeed; by default, the retried one with a new key.
+    next: Option<Call>,
+}
+
+#[derive(Deserialize)]
+struct Call {
+    name: String,
+    args: Value,
+}
+
+#[derive(Deserialize)]
+struct Query {
+    partition: Option<String>,
+    #[serde(flatten)]
+    call: Call,
+    result: Value,
+}
+
+#[derive(Deserialize)]
+struct Retry {
+    key: String,
+    #[serde(flatten)]
+    call: Call,
+    result: Value,
+}
+
+impl Query {
+    fn partition(&self) -> &str {
+        self.partition.as_deref().unwrap_or("_")
+    }
+}
+
+struct FixedClock {
+    wall_ms: u64,
+    real: RealClock,
+}
+
+impl Clock for FixedClock {
+    fn wall_ms(&self) -> u64 {
+        self.wall_ms
+    }
+    fn mono(&self) -> Mono {
+        self.real.mono()
+    }
+    fn sleep_until(&self, at: Mono) -> Fut<'static, ()> {
+        self.real.sleep_until(at)
+    }
+}
+
+impl Sample {
+    pub fn file(self, name: &str) -> PathBuf {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
+        folder.join(self.commit).join(name)
+    }
+
+    fn expected(self) -> Expected {
+        serde_json::from_slice(&std::fs::read(self.file("expected.json")).unwrap()).unwrap()
+    }
+
+    /// Unpacks `data` or `archive`.
+    pub fn unpack_into(self, name: &str, dir: &Path) {
+        std::fs::create_dir_all(dir).unwrap();
+        let mut tar = Command::new("tar");
+        tar.arg("-xzf")
+            .arg(self.file(&format!("{name}.tar.gz")))
+            .arg("--strip-components=1");
+        assert!(tar.current_dir(dir).status().unwrap().success());
+    }
+
+    pub fn unpack(self, name: &str) -> TempDir {
+        let dir = tempfile::tempdir().unwrap();
+        self.unpack_into(name, dir.path());
+        dir
+    }
+
+    /// Starts a node whose clock stands at the sample's time.
+    pub async fn start(self, dir: TempDir, settings: ServeSettings) -> TestNode {
+        let mut env = Env::real(Arc::new(RealDisk::open(dir.path()).unwrap())).unwrap();
+        env.clock = Arc::new(FixedClock {
+            wall_ms: self.now_ms,
+            real: RealClock::new(),
+        });
+        TestNode::start_in(env, Arc::new(dir), settings, Tokens::off()).await
+    }
+
+    /// Starts such a node on the sample's data directory, and waits until it is ready.
+    pub async fn open(self, settings: ServeSettings) -> TestNode {
+        let node = self.start(self.unpack("data"), settings).await;
+        until_ready(&node).await;
+        node
+    }
+
+    /// Checks the expected queries of the partitions that `present` selects.
+    pub async fn check_queries(self, http: &Http, present: impl Fn(&str) -> bool) {
+        let queries = self.expected().queries;
+        for query in queries.iter().filter(|query| present(query.partition())) {
+            let path = format!("/v1/p/{}/q/{}", query.partition(), query.call.name);
+            let fresh = [("flower-read", "fresh")];
+            let args = query.call.args.to_string();
+            let got = http.send(http.calls, Method::POST, &path, &fresh, args);
+            assert_eq!(got.await.ok(), query.result, "{self:?}: {path}");
+        }
+    }
+
+    /// Checks that a retry returns its stored result, and that a new mutation gets a later row id.
+    pub async fn check_retry(self, http: &Http) {
+        let Expected { retry, next, .. } = self.expected();
+        let replayed = http.mutate(&retry.call.name, &retry.key, retry.call.args.clone());
+        assert_eq!(replayed.await.ok(), retry.result, "{self:?}");
+        let next = next.unwrap_or(retry.call);
+        let id = http.mutate(&next.name, "a-new-key", next.args).await.ok();
+        assert!(id.as_str() > retry.result.as_str(), "{self:?}: {id}");
+    }
+
+    /// Checks the expected queries on a `flower` process. Its clock is real, so receipts may be gone.
+    pub fn check_process(self, node: &common::Node) {
+        node.report("it is ready", |report| report.ready);
+        let url = node.client();
+        for query in self.expected().queries {
+            let name = query.call.name.as_str();
+            let args = query.call.args.to_string();
+            let target = ["--partition", query.partition(), "--url", &url];
+            let got = common::json(&[&["query", name, &args], &target[..]].concat());
+            assert_eq!(got["result"], query.result, "{self:?}: {name} {target:?}");
+        }
+    }
+}
+
+pub async fn until_ready(node: &TestNode) {
+    until("the node is ready", async || node.http.report().await.ready).await;
+}
+
+/// Runs `flower` against a node's admin port.
+pub fn admin(node: &TestNode, args: &[&str]) -> Value {
+    let url = format!("http://{}", node.http.admin);
+    common::json(&[args, &["--admin-url", &url]].concat())
+}
