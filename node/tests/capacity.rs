@@ -1,9 +1,11 @@
 //! Snapshot catch-up on request, compaction, conversion and resizing, on real processes.
 
 use flower_api::{
-    admin::{AdminApi, OfMember},
+    MemberId,
+    admin::{AdminApi, AdminError, Done, OfMember, code},
     capacity::{LowerMemory, StorageFormat, Tune},
     limits::MIB,
+    report::Report,
 };
 
 use crate::common::{
@@ -38,54 +40,78 @@ fn batches(node: &Node, name: &str, count: u32) {
     }
 }
 
+fn member(node: &Node) -> MemberId {
+    let report = node.report("it responds", |_| true);
+    report.identity.member.unwrap()
+}
+
+/// The members that stay up. A busy machine can cause an election among them at any time.
+const SURVIVORS: [usize; 2] = [0, 1];
+
+/// Asks the leader to send `member` a snapshot.
+fn catch_up(nodes: &[Node], member: MemberId) -> Result<Done, AdminError> {
+    eventually("the leader responds", || {
+        let leader = &nodes[group::leader(nodes, &SURVIVORS)];
+        let fence = fence(&leader.report("it responds", |_| true));
+        let call = OfMember { fence, member };
+        let result = wait(leader.admin_client().catch_up(&leader.admin(), &call));
+        let code = result.as_ref().err().and_then(AdminError::code);
+        (code != Some(code::NOT_LEADER)).then_some(result)
+    })
+}
+
+fn limit_bandwidth(node: &Node, snapshot_bandwidth_bytes: u64) -> Result<(), AdminError> {
+    let tune = Tune {
+        member: member(node),
+        snapshot_bandwidth_bytes,
+    };
+    wait(node.admin_client().tune(&node.admin(), &tune)).map(drop)
+}
+
 #[test]
 fn a_lagging_follower_gets_a_snapshot_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = group::start(dir.path());
     form(&nodes, APP);
-    let member = |node: &Node| {
-        node.report("it responds", |_| true)
-            .identity
-            .member
-            .unwrap()
-    };
-    let (client, at) = (nodes[0].admin_client(), nodes[0].admin());
-    let request = |node: &Node| OfMember {
-        fence: fence(&leads(&nodes[0])),
-        member: member(node),
-    };
-    let (healthy, lagging) = (request(&nodes[1]), request(&nodes[2]));
+    let lagging = member(&nodes[2]);
     nodes[2].kill();
-    batches(&nodes[0], "fill", 12);
+    // At the lowest bandwidth, this takes over ten seconds to send.
+    batches(&nodes[0], "fill", 30);
 
-    let mut tune = Tune {
-        member: member(&nodes[0]),
-        snapshot_bandwidth_bytes: 0,
-    };
-    assert!(wait(client.tune(&at, &tune)).is_err());
-    tune.snapshot_bandwidth_bytes = MIB;
-    wait(client.tune(&at, &tune)).unwrap();
-    assert_eq!(
-        wait(client.catch_up(&at, &healthy)).unwrap_err().code(),
-        Some("unsafe")
-    );
-    wait(client.catch_up(&at, &lagging)).unwrap();
+    assert!(limit_bandwidth(&nodes[0], 0).is_err());
+    for at in SURVIVORS {
+        limit_bandwidth(&nodes[at], MIB).unwrap();
+    }
+    let healthy = member(&nodes[1 - group::leader(&nodes, &SURVIVORS)]);
+    let refusal = catch_up(&nodes, healthy).unwrap_err();
+    assert_eq!(refusal.code(), Some(code::UNSAFE), "{refusal}");
+    catch_up(&nodes, lagging).unwrap();
     nodes[2].restart(&[]);
-    let leader = nodes[0].report("the transfer shows its time left", |report| {
-        report.capacity.as_ref().unwrap().snapshot_seconds_left > Some(0)
+    let leader = eventually("the transfer shows its time left", || {
+        let reports = SURVIVORS.map(|at| nodes[at].report("it responds", |_| true));
+        let sends = |one: &Report| one.capacity.as_ref().unwrap().snapshot_seconds_left > Some(0);
+        reports.into_iter().find(sends)
     });
+    for at in SURVIVORS {
+        limit_bandwidth(&nodes[at], 4 * MIB).unwrap();
+    }
     nodes[2].report("it is ready", |report| {
         let behind = report.positions.applied < leader.positions.applied;
         assert!(!(report.ready && behind), "ready too early: {report:?}");
         report.ready
     });
-    let received = |node: &Node| {
-        node.report("it has caught up", |report| {
-            report.state_checksum == leader.state_checksum
-        })
-        .images_received
-    };
-    assert_eq!((received(&nodes[1]), received(&nodes[2])), (0, 1));
+    wait_for_the_same_state(&nodes);
+    let received = |node: &Node| node.report("it responds", |_| true).images_received;
+    assert_eq!(Vec::from_iter(nodes.iter().map(received)), [0, 0, 1]);
+}
+
+fn wait_for_the_same_state(nodes: &[Node]) {
+    eventually("all members have the same state", || {
+        let checksum = |node: &Node| node.report("it responds", |_| true).state_checksum;
+        let first = checksum(&nodes[0]);
+        let agree = nodes[1..].iter().all(|node| checksum(node) == first);
+        agree.then_some(())
+    });
 }
 
 #[test]
@@ -93,25 +119,21 @@ fn unready_members_elect_a_leader_and_exchange_a_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = group::start(dir.path());
     form(&nodes, APP);
-    let member = nodes[2].report("it responds", |_| true).identity.member;
-    let lagging = OfMember {
-        fence: fence(&leads(&nodes[0])),
-        member: member.unwrap(),
-    };
+    let lagging = member(&nodes[2]);
     nodes[2].kill();
     batches(&nodes[0], "fill", 2);
-    wait(
-        nodes[0]
-            .admin_client()
-            .catch_up(&nodes[0].admin(), &lagging),
-    )
-    .unwrap();
-    let purged = nodes[0].report("the log is purged", |report| report.positions.purged > 0);
-    nodes[1].kill();
-    nodes[0].kill();
+    catch_up(&nodes, lagging).unwrap();
+    let (sender, purged) = eventually("the log is purged", || {
+        let reports = SURVIVORS.map(|at| (at, nodes[at].report("it responds", |_| true)));
+        reports
+            .into_iter()
+            .find(|(_, one)| one.positions.purged > 0)
+    });
+    nodes[1 - sender].kill();
+    nodes[sender].kill();
 
-    nodes[0].restart(&[]);
-    nodes[0].report("it waits for a quorum", |report| {
+    nodes[sender].restart(&[]);
+    nodes[sender].report("it waits for a quorum", |report| {
         assert!(!report.ready, "ready without a quorum");
         report.positions.applied > 0
     });
@@ -120,7 +142,7 @@ fn unready_members_elect_a_leader_and_exchange_a_snapshot() {
     let caught_up = nodes[2].report("it is ready", |report| report.ready);
     assert!(caught_up.positions.revision >= purged.positions.revision);
     assert_eq!(caught_up.images_received, 1);
-    nodes[1].restart(&[]);
+    nodes[1 - sender].restart(&[]);
     for node in &nodes {
         node.report("it is ready", |report| report.ready);
     }
@@ -180,13 +202,9 @@ fn members_convert_one_at_a_time_and_keep_the_same_state() {
             batches(&nodes[group::leader(&nodes, &[0, 1, 2])], "fill", 1);
         }
     }
-    let leader = &nodes[group::leader(&nodes, &[0, 1, 2])];
-    let checksum = leads(leader).state_checksum;
-    for node in &nodes {
-        node.report("it agrees", |report| report.state_checksum == checksum);
-    }
+    wait_for_the_same_state(&nodes);
     assert_eq!(
-        json(&["query", "count", "--url", &leader.client()])["result"],
+        json(&["query", "count", "--url", &nodes[0].client()])["result"],
         4_000
     );
 }
