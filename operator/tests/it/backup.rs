@@ -76,7 +76,7 @@ async fn two_groups() -> World {
     world
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_status_shows_the_common_window_and_the_worst_group() {
     let world = two_groups().await;
     archive(&world, 600, 10);
@@ -126,7 +126,7 @@ async fn the_status_shows_the_common_window_and_the_worst_group() {
     assert!(world.published("ArchivingFailed") && world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_flower_backup_completes_when_every_group_has_a_snapshot() {
     let world = two_groups().await;
     respond(&world, Phase::Completed);
@@ -149,7 +149,7 @@ async fn a_flower_backup_completes_when_every_group_has_a_snapshot() {
     assert_eq!(request(&world, "third").await["phase"], "Failed");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn old_nodes_get_no_settings_that_would_stop_them() {
     for (field, value) in [("backup", json!({ "store": store() })), ("tls", json!({}))] {
         let mut world = World::formed(json!({})).await;
@@ -165,7 +165,7 @@ async fn old_nodes_get_no_settings_that_would_stop_them() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restore_covers_the_initial_groups_and_never_falls_back_to_empty() {
     let restore = json!({ "store": store(), "time": "1970-01-01T01:00:05+01:00" });
     let mut world = World::new(json!({ "restore": restore }));

@@ -32,7 +32,7 @@ async fn deployed(source: &str) -> World {
     world
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_compressed_bundle_may_exceed_the_size_of_a_config_map() {
     let source = "// é\n".repeat(200_000);
     let world = deployed(&source).await;
@@ -40,7 +40,7 @@ async fn a_compressed_bundle_may_exceed_the_size_of_a_config_map() {
     assert_eq!(world.status().app.unwrap().hash, Some(hash(&source)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_damaged_or_oversized_file_leaves_the_application_unchanged() {
     let mut world = deployed("first").await;
     let good = gzip(b"export const second = 2;");

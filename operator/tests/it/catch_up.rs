@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::support::world::{World, pod};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_snapshot_is_requested_once_and_only_when_it_is_cheaper() {
     for (settings, entries, log_mib, free_mib, expected) in [
         (json!({}), 20_000, 2, 512, 1),
@@ -38,7 +38,7 @@ async fn a_snapshot_is_requested_once_and_only_when_it_is_cheaper() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_is_honored_or_refused_and_then_removed() {
     for (ordinal, new_nodes, event) in [
         (2, true, "SnapshotRequested"),
@@ -57,7 +57,7 @@ async fn a_request_is_honored_or_refused_and_then_removed() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_bandwidth_is_set_live_and_again_after_a_restart() {
     let mut world = World::sizable(json!({})).await;
     for (bandwidth, mib) in [(json!("8Mi"), 8), (json!(null), 256)] {
@@ -74,7 +74,7 @@ async fn the_bandwidth_is_set_live_and_again_after_a_restart() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_status_follows_a_transfer() {
     let world = World::sizable(json!({})).await;
     for (sent_bytes, percent, left) in [(41, 40, 59), (43, 40, 59), (80, 80, 20)] {

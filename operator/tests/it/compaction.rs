@@ -9,7 +9,7 @@ fn bloat(world: &World, ordinal: u32) {
     world.node(ordinal, |node| node.footprint.state_file_bytes = 800 << 20);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_are_compacted_one_at_a_time_and_the_leader_last() {
     let mut world = World::sizable(json!({})).await;
     (0..3).for_each(|at| bloat(&world, at));
@@ -32,7 +32,7 @@ async fn members_are_compacted_one_at_a_time_and_the_leader_last() {
     assert!(world.is("Ready") && world.published("Compacting"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_request_overrides_the_conditions_for_automatic_compaction() {
     for (replicas, settings) in [
         (1, json!({})),
@@ -54,7 +54,7 @@ async fn a_request_overrides_the_conditions_for_automatic_compaction() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_dense_file_is_compared_with_its_encoded_size() {
     for (encoded_bytes, expected) in [(None, 0), (Some(600 << 20), 0), (Some(100 << 20), 1)] {
         let mut world = World::sizable(json!({})).await;
@@ -71,7 +71,7 @@ async fn a_dense_file_is_compared_with_its_encoded_size() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn failed_recent_and_fruitless_compactions_are_not_repeated() {
     for (hours_ago, after_mib, failed, expected) in [
         (2, 800, true, 0),
@@ -99,7 +99,7 @@ async fn failed_recent_and_fruitless_compactions_are_not_repeated() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_without_room_is_replaced_if_that_is_safe() {
     for (class, removed, state) in [
         ("rigid", 1, "AsDesired"),
@@ -117,7 +117,7 @@ async fn a_member_without_room_is_replaced_if_that_is_safe() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_file_that_was_not_converted_at_startup_is_compacted_or_its_member_replaced() {
     for (free_mib, compactions, removals) in [(300, 1, 0), (100, 0, 1)] {
         let storage = json!({ "format": "Dense", "storageClassName": "rigid" });

@@ -51,7 +51,7 @@ async fn run_until(world: &mut World, what: &str, done: impl FnMut(&World) -> bo
         .expect("without a panic");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn events_drive_creation_and_repair_and_shutdown_stops_all_writes() {
     let mut world = World::new(json!({}));
     let (stop, health) = (CancellationToken::new(), Arc::new(Health::default()));
@@ -103,7 +103,7 @@ async fn events_drive_creation_and_repair_and_shutdown_stops_all_writes() {
     assert!(world.api.take_log().is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_with_a_refused_spec_is_requeued_without_an_event() {
     let mut world = World::new(json!({}));
     world.settle().await;
@@ -134,7 +134,7 @@ async fn a_cluster_with_a_refused_spec_is_requeued_without_an_event() {
         .expect("without a panic");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unrelated_objects_are_listed_in_small_pages() {
     let storage = json!({ "autoGrow": { "maxSize": "20Gi" } });
     let store = json!({ "url": "s3://bucket/shop", "workloadIdentity": true });
@@ -181,7 +181,7 @@ fn faulty_clock() -> Timestamp {
     Timestamp::from_second(1_800_000_000).expect("a time")
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_panic_ends_only_its_reconciliation() {
     let mut world = World::new(json!({}));
     let ctx = Arc::get_mut(&mut world.ctx).expect("the one owner");
@@ -192,7 +192,7 @@ async fn a_panic_ends_only_its_reconciliation() {
     assert!(metrics.contains(failed), "{metrics}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_object_does_not_block_others() {
     let mut world = World::new(json!({}));
     let mut other = world.api.get(ROOT).expect("the FlowerCluster");
@@ -208,7 +208,7 @@ async fn an_unreadable_object_does_not_block_others() {
     .await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unanswered_request_does_not_block_its_cluster_forever() {
     let mut world = World::new(json!({}));
     let ctx = Arc::get_mut(&mut world.ctx).expect("the one owner");

@@ -49,7 +49,7 @@ fn calls(world: &World) -> Vec<String> {
     world.nodes.0.lock().log.clone()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_most_complete_copy_is_forked_on_request() {
     for (volumes, replicas, with_status) in [
         (1, 1, true),
@@ -108,7 +108,7 @@ async fn the_most_complete_copy_is_forked_on_request() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_fork_is_repeated_only_on_a_new_request() {
     let mut world = copied(3).await;
     annotate(&world, "shop/orders");
@@ -123,7 +123,7 @@ async fn a_lost_fork_is_repeated_only_on_a_new_request() {
     assert_eq!(calls(&world), ["fork 10.0.0.2", "fork 10.0.0.1"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_group_with_foreign_addresses_gets_no_call_but_does_get_a_new_image() {
     for (ours, theirs) in [(".shop.", ".prod."), ("orders", "billing")] {
         let mut world = World::formed(json!({ "replicas": 1 })).await;

@@ -22,7 +22,7 @@ pub fn cordon(world: &World, ordinal: u32, cordoned: bool) {
     world.api.put(&format!("v1/nodes/{name}"), node);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_leader_moves_once_to_a_schedulable_node() {
     let mut world = placed().await;
     world.request(0, "keep-leader");
@@ -37,7 +37,7 @@ async fn the_leader_moves_once_to_a_schedulable_node() {
     assert!(world.is("Ready") && world.published("LeadershipTransferred"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_leader_stays_without_a_healthy_successor() {
     let mut world = placed().await;
     cordon(&world, 0, true);
@@ -47,7 +47,7 @@ async fn the_leader_stays_without_a_healthy_successor() {
     assert!(world.calls("transfer").is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_paused_cluster_keeps_its_leader() {
     let mut world = placed().await;
     world.edit(|spec| spec["paused"] = json!(true));
@@ -56,7 +56,7 @@ async fn a_paused_cluster_keeps_its_leader() {
     assert_eq!(world.leader(), Some(0));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unreadable_nodes_do_not_fail_a_reconciliation() {
     let world = placed().await;
     let forbidden = ("/nodes".to_owned(), "GET".to_owned(), 403);

@@ -25,7 +25,7 @@ fn file(path: &str) -> String {
     fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn every_metric_is_documented_and_every_documented_one_exists() {
     let mut world = World::formed(json!({})).await;
     world.edit(|spec| spec["tls"] = json!({}));

@@ -21,7 +21,7 @@ fn fail(world: &World, path: &str, method: &str, code: u16) {
     world.api.0.lock().failures.push_back(failure);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn routes_follow_the_spec_and_restart_nothing() {
     let mut world = World::formed(json!({})).await;
     let pods = world.uids("pods");
@@ -53,7 +53,7 @@ async fn routes_follow_the_spec_and_restart_nothing() {
     assert_eq!(world.uids("pods"), pods);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_users_ingress_of_the_same_name_is_left_alone() {
     let mut world = World::formed(json!({})).await;
     world
@@ -69,7 +69,7 @@ async fn a_users_ingress_of_the_same_name_is_left_alone() {
     assert_eq!(world.api.get(INGRESS), theirs);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_gateway_api_is_reported() {
     let mut world = World::formed(json!({})).await;
     world.edit(|spec| spec["expose"] = all_routes());
@@ -80,7 +80,7 @@ async fn a_missing_gateway_api_is_reported() {
     assert!(world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failed_deletion_is_reported_and_retried_after_a_restart() {
     let mut world = World::formed(json!({ "expose": all_routes() })).await;
     world.edit(|spec| spec["expose"] = json!(null));

@@ -16,7 +16,7 @@ async fn with_groups(count: u32, spec: Value) -> World {
     world
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn growing_restarts_nothing_and_keeps_the_cluster_available() {
     for replicas in [1, 3] {
         let mut world = World::formed(json!({ "replicas": replicas })).await;
@@ -66,7 +66,7 @@ async fn growing_restarts_nothing_and_keeps_the_cluster_available() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn registered_addresses_follow_the_replicas() {
     let mut world = with_groups(2, json!({ "replicas": 1 })).await;
     world.edit(|spec| spec["replicas"] = json!(3));
@@ -78,7 +78,7 @@ async fn registered_addresses_follow_the_replicas() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_group_waits_for_an_upgrade() {
     let mut world = World::formed(json!({})).await;
     world.nodes.0.lock().released = true;
@@ -91,7 +91,7 @@ async fn a_new_group_waits_for_an_upgrade() {
     assert!(world.status().groups[1].registered);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_registered_group_is_never_bootstrapped_again() {
     let mut world = with_groups(2, json!({ "replicas": 1 })).await;
     world.others[0].nodes.0.lock().start_fresh("10.0.1.0");
@@ -102,7 +102,7 @@ async fn a_registered_group_is_never_bootstrapped_again() {
     assert_eq!(world.others[0].calls("bootstrap").len(), 1);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_failing_group_does_not_stop_the_repair_of_another() {
     let mut world = with_groups(2, json!({})).await;
     for ordinal in 0..2 {
@@ -135,7 +135,7 @@ async fn a_failing_group_does_not_stop_the_repair_of_another() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_fork_gives_all_groups_one_new_id() {
     let mut world = with_groups(2, json!({ "replicas": 1 })).await;
     let source = world.status().cluster_id;
@@ -183,7 +183,7 @@ async fn a_fork_gives_all_groups_one_new_id() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn leaders_spread_over_nodes_and_then_stay() {
     let mut world = with_groups(3, json!({})).await;
     for (group, ordinal) in (0..9).map(|at| (at / 3, at % 3)) {
@@ -205,7 +205,7 @@ async fn leaders_spread_over_nodes_and_then_stay() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deployment_reports_unfinished_and_failed_partitions() {
     let app = json!({ "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } });
     let world = with_groups(2, json!({ "app": app })).await;

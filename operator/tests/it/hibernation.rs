@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::support::world::{World, claim};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_pods_stop_and_the_same_members_return() {
     let mut world = World::new(json!({}));
     world.add_group();
@@ -37,7 +37,7 @@ async fn the_pods_stop_and_the_same_members_return() {
     assert_eq!(world.nodes.0.lock().configuration(), members);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_that_keeps_the_only_volume_alive_is_not_stopped() {
     let mut world = World::formed(json!({ "replicas": 1 })).await;
     world.change(&claim(0), |claim| {

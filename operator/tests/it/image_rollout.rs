@@ -69,7 +69,7 @@ async fn run(
     order
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_good_image_reaches_the_last_group_first_and_its_leader_last() {
     let mut world = ready(2, json!({})).await;
     change_image(&world);
@@ -84,7 +84,7 @@ async fn a_good_image_reaches_the_last_group_first_and_its_leader_last() {
     assert!(world.is("Ready") && world.published("ImageRolledOut"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_member_that_does_not_start_is_rolled_back_after_the_timeout() {
     let mut world = ready(1, json!({})).await;
     change_image(&world);
@@ -103,7 +103,7 @@ async fn a_member_that_does_not_start_is_rolled_back_after_the_timeout() {
     assert!(world.is("Ready") && phase(&world).is_none());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_different_checksum_stops_at_the_first_member() {
     let mut world = ready(1, json!({})).await;
     change_image(&world);
@@ -112,7 +112,7 @@ async fn a_different_checksum_stops_at_the_first_member() {
     world.assert_holds("the state of pod orders-g0-1 differs");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_next_member_waits_until_the_checksums_can_be_compared() {
     let mut world = ready(1, json!({})).await;
     change_image(&world);
@@ -127,7 +127,7 @@ async fn the_next_member_waits_until_the_checksums_can_be_compared() {
     world.assert_holds("has yet to be compared");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_keeps_failing_is_rolled_back() {
     let mut world = ready(1, json!({})).await;
     change_image(&world);
@@ -141,7 +141,7 @@ async fn a_leader_that_keeps_failing_is_rolled_back() {
     world.assert_holds("no pod has served as leader");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unsafe_rollback_halts_instead() {
     for (risk, replicas) in [
         ("feature level 5", 3),
@@ -182,7 +182,7 @@ async fn an_unsafe_rollback_halts_instead() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_pod_restarts_before_the_backup_is_complete() {
     let store = json!({ "url": "s3://bucket/shop", "workloadIdentity": true });
     let mut world = ready(1, json!({ "backup": { "store": store } })).await;
@@ -197,7 +197,7 @@ async fn no_pod_restarts_before_the_backup_is_complete() {
     assert_eq!(run(&mut world, 10, |_, _| {}).await.len(), 3);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pause_does_not_count_toward_the_timeout() {
     let mut world = ready(1, json!({})).await;
     change_image(&world);

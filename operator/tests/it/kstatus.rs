@@ -70,7 +70,7 @@ impl States {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_is_current_only_when_it_runs_its_spec() {
     let mut states = States::of("FlowerCluster");
     let mut expect = |name: &str, world: &World, expected| {
@@ -149,7 +149,7 @@ async fn a_partition_is_current_only_in_its_group() {
     states.export();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_backup_is_current_once_complete_even_if_an_older_operator_ended_it() {
     let mut states = States::of("FlowerBackup");
     let store = json!({ "url": "s3://bucket/shop", "workloadIdentity": true });
@@ -209,7 +209,7 @@ async fn a_restore_is_current_once_it_has_run_or_is_undone() {
     states.export();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_scale_subresource_counts_replicas_per_group() {
     let crd = generate::flower_clusters();
     let path = &crd["spec"]["versions"][0]["subresources"]["scale"]["statusReplicasPath"];

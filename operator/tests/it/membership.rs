@@ -194,7 +194,7 @@ async fn converges(first: u32, acts: &[Act]) {
 
 /// The last two reconciliations remove the second voter and restart the first, without a step of
 /// the fake cluster in between.
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_removal_survives_an_immediate_restart_of_the_last_voter() {
     use Act::{LoseVolume, Pass, Passes, Scale, Template};
     let acts = [

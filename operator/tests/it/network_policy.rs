@@ -6,7 +6,7 @@ use super::support::world::World;
 
 const POLICY: &str = "networking.k8s.io/v1/namespaces/shop/networkpolicies/orders";
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_empty_list_admits_nobody_and_the_policy_follows_the_spec() {
     let mut world = World::formed(json!({ "networkPolicy": { "clients": [] } })).await;
     let policy = world.api.get(POLICY).expect("the policy");
@@ -22,7 +22,7 @@ async fn an_empty_list_admits_nobody_and_the_policy_follows_the_spec() {
     assert_eq!(world.api.get(POLICY), None);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_users_policy_of_the_same_name_is_left_alone() {
     let mut world = World::new(json!({}));
     world

@@ -67,7 +67,7 @@ fn events(world: &World, reason: &str) -> String {
     matching.map(|one| one["note"].to_string()).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_manifest_installs_and_recovers_the_newest_generation() {
     let mut installed = world(automatic(), Some(Vec::new()));
     installed.settle().await;
@@ -91,7 +91,7 @@ async fn one_manifest_installs_and_recovers_the_newest_generation() {
     assert_eq!(template(&recovered), template(&plain));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn doubt_about_the_source_holds_until_it_is_resolved() {
     let changed = |change: fn(&mut Archive)| {
         let mut only = archive("first", None);
@@ -133,7 +133,7 @@ async fn doubt_about_the_source_holds_until_it_is_resolved() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn all_groups_restore_the_source_that_group_0_chose() {
     let two = Archive {
         groups: 2,
@@ -151,7 +151,7 @@ async fn all_groups_restore_the_source_that_group_0_chose() {
     assert_eq!(world.status().restore.unwrap().groups.len(), 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn without_it_ignored_and_superseded_archives_cause_warnings() {
     let restore = |id: &str| json!({ "restore": { "store": store(), "clusterId": id } });
     let backup = json!({ "backup": { "store": store() } });
@@ -189,7 +189,7 @@ fn it_excludes_an_explicit_restore() {
     assert!(refusal.message.contains("only one of"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_group_is_restored_on_request_and_told_the_addresses() {
     let mut world = world(
         json!({ "replicas": 1, "backup": { "store": store() } }),

@@ -29,7 +29,7 @@ fn orphan(world: &World) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn orphans_are_adopted_without_a_restart() {
     for policy in ["Retain", "Delete"] {
         let mut world = single(policy).await;
@@ -49,7 +49,7 @@ async fn orphans_are_adopted_without_a_restart() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_last_policy_before_a_deletion_applies() {
     for (first, last, orphaned, deleted) in [
         ("Retain", "Delete", false, true),
@@ -76,7 +76,7 @@ async fn the_last_policy_before_a_deletion_applies() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn common_metadata_is_added_and_removed_without_a_restart() {
     let mut world = single("Retain").await;
     let pods = world.uids("pods");
@@ -102,7 +102,7 @@ async fn common_metadata_is_added_and_removed_without_a_restart() {
     assert_eq!(world.uids("pods"), pods);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pod_monitors_get_default_labels_that_the_spec_can_override() {
     let mut world = World::new(json!({ "monitoring": { "labels": { "team": "shop" } } }));
     world

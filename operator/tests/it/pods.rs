@@ -10,7 +10,7 @@ fn set_memory(world: &World, memory: &str) {
     world.edit(|spec| spec["resources"] = json!({ "limits": { "memory": memory } }));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_a_different_value_restarts_pods() {
     let mut world = World::formed(json!({ "replicas": 1 })).await;
     for (memory, restarts) in [
@@ -26,7 +26,7 @@ async fn only_a_different_value_restarts_pods() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_stays_until_its_replacement_would_be_admitted() {
     let quota = |limit| {
         format!(
@@ -47,7 +47,7 @@ async fn a_pod_stays_until_its_replacement_would_be_admitted() {
     assert_ne!(world.uids("pods"), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_pod_shows_its_admission_error() {
     let world = World::formed(json!({ "replicas": 1 })).await;
     world.api.0.lock().rejection = Some("denied".to_owned());
@@ -59,7 +59,7 @@ async fn a_missing_pod_shows_its_admission_error() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn ids_can_be_set_or_omitted() {
     for ids in [
         json!({}),
@@ -75,7 +75,7 @@ async fn ids_can_be_set_or_omitted() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_eviction_spares_another_pod_of_the_same_name() {
     let world = World::formed(json!({ "replicas": 1 })).await;
     let pods = Api::namespaced(world.api.client(), "shop");

@@ -13,7 +13,7 @@ fn kinds(effects: Vec<preview::Effect>) -> Vec<EffectKind> {
     effects.into_iter().map(|effect| effect.kind).collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn pods_are_replaced_only_if_that_was_predicted() {
     let memory = |limit| json!({ "limits": { "memory": limit } });
     for (field, value, expected) in [

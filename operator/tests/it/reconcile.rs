@@ -32,7 +32,7 @@ async fn formed(spec: Value) -> World {
     world
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_cluster_forms_and_then_nothing_is_written() {
     let mut world = formed(json!({})).await;
     assert_eq!(world.voters(), [0, 1, 2]);
@@ -60,7 +60,7 @@ async fn a_new_cluster_forms_and_then_nothing_is_written() {
     assert!(written.is_empty(), "{written:#?}");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn one_replica_is_enough() {
     let world = formed(json!({ "replicas": 1 })).await;
     assert_eq!(world.voters(), [0]);
@@ -68,7 +68,7 @@ async fn one_replica_is_enough() {
     assert_eq!(log(&world), ["bootstrap"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_that_cannot_start_blocks_only_formation() {
     let mut world = World::new(json!({}));
     world.unschedulable.push(1);
@@ -86,7 +86,7 @@ async fn a_pod_that_cannot_start_blocks_only_formation() {
     assert_eq!(world.voters(), [0, 1, 2]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn scaling_up_and_down_deletes_the_claims_of_removed_members() {
     let mut world = formed(json!({ "replicas": 1 })).await;
     for replicas in [3, 5, 3] {
@@ -111,7 +111,7 @@ async fn scaling_up_and_down_deletes_the_claims_of_removed_members() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_volume_is_replaced_under_a_new_member_id() {
     let mut world = formed(json!({})).await;
     let old = world.nodes.0.lock().nodes[&address(2)].member;
@@ -137,7 +137,7 @@ async fn a_lost_volume_is_replaced_under_a_new_member_id() {
     assert_eq!(log(&world), ["remove", "add", "promote"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_manually_restored_volume_is_used_and_its_pod_left_to_start() {
     let mut world = formed(json!({ "replicas": 1 })).await;
     let member = world.nodes.0.lock().nodes[&address(0)].member;
@@ -162,7 +162,7 @@ async fn a_manually_restored_volume_is_used_and_its_pod_left_to_start() {
     assert!(world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_leaders_lost_volume_is_replaced_after_an_election() {
     let mut world = formed(json!({})).await;
     let term = world.nodes.0.lock().term;
@@ -174,7 +174,7 @@ async fn the_leaders_lost_volume_is_replaced_after_an_election() {
     assert_eq!(world.voters(), [0, 1, 2]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unreadable_data_is_replaced_while_the_others_keep_the_quorum() {
     let mut world = formed(json!({})).await;
     world
@@ -191,7 +191,7 @@ async fn unreadable_data_is_replaced_while_the_others_keep_the_quorum() {
     assert!(!world.nodes.0.lock().nodes[&address(1)].broken);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_only_member_is_never_discarded() {
     let mut world = formed(json!({ "replicas": 1 })).await;
     world
@@ -216,7 +216,7 @@ async fn the_only_member_is_never_discarded() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn unreachable_members_are_not_removed() {
     let mut world = formed(json!({})).await;
     world.nodes.0.lock().log.clear();
@@ -267,7 +267,7 @@ fn restarted(log: &[Seen]) -> Vec<String> {
         .collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_changed_template_restarts_followers_first_and_the_leader_last() {
     let mut world = formed(json!({})).await;
     world.nodes.0.lock().log.clear();
@@ -294,7 +294,7 @@ async fn a_changed_template_restarts_followers_first_and_the_leader_last() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn kubectl_rollout_restart_is_honoured_in_our_order() {
     let mut world = formed(json!({})).await;
     world.api.take_log();
@@ -307,7 +307,7 @@ async fn kubectl_rollout_restart_is_honoured_in_our_order() {
     assert_eq!(order, ["orders-g0-1", "orders-g0-2", "orders-g0-0"]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rollout_waits_for_an_unavailable_member() {
     let mut world = formed(json!({})).await;
     world
@@ -333,7 +333,7 @@ async fn a_rollout_waits_for_an_unavailable_member() {
     assert!(world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn manually_scaling_or_deleting_the_statefulset_loses_nothing() {
     let mut world = formed(json!({})).await;
     let mut set = world.api.get(SET).expect("it");
@@ -350,7 +350,7 @@ async fn manually_scaling_or_deleting_the_statefulset_loses_nothing() {
     assert!(!log(&world).contains(&"remove".to_owned()));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lost_status_is_adopted_from_the_volumes_and_never_bootstrapped_again() {
     let mut world = formed(json!({})).await;
     let id = world.status().cluster_id;
@@ -393,7 +393,7 @@ fn collect_garbage(world: &World, uid: &str) {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_recreated_cluster_ignores_the_pods_of_the_deleted_one() {
     for (when_deleted, adopted) in [("Retain", true), ("Delete", false)] {
         // The Secret stays in both cases, so the old cluster's nodes accept the new cluster's
@@ -428,7 +428,7 @@ async fn a_recreated_cluster_ignores_the_pods_of_the_deleted_one() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_foreign_object_is_left_alone() {
     let world = World::new(json!({}));
     let service = "v1/namespaces/shop/services/orders";
@@ -444,7 +444,7 @@ async fn a_foreign_object_is_left_alone() {
     assert_eq!(plan.hold.as_deref(), Some("ForeignObject"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn drift_is_repaired_and_a_deleted_child_is_recreated() {
     let mut world = formed(json!({})).await;
     let budget = "policy/v1/namespaces/shop/poddisruptionbudgets/orders-g0";
@@ -461,7 +461,7 @@ async fn drift_is_repaired_and_a_deleted_child_is_recreated() {
     assert!(world.api.get(service).is_some());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
     let mut world = formed(json!({})).await;
     world.api.take_log();
@@ -480,7 +480,7 @@ async fn an_invalid_spec_changes_nothing_until_it_is_fixed() {
     assert!(world.is("Accepted") && world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_object_rejected_by_the_api_server_is_reported_and_the_rest_maintained() {
     let mut world = formed(json!({})).await;
     world.edit(|spec| spec["pod"] = json!({ "labels": { "bad key!": "x" } }));
@@ -535,7 +535,7 @@ async fn an_object_rejected_by_the_api_server_is_reported_and_the_rest_maintaine
     assert!(world.is("Accepted") && world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn changing_the_token_secret_is_refused() {
     let mut world = formed(json!({})).await;
     world.edit(|spec| spec["auth"] = json!({ "secretName": "other" }));
@@ -554,7 +554,7 @@ async fn changing_the_token_secret_is_refused() {
     assert!(world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pause_in_the_middle_of_a_change_is_not_ready() {
     let mut world = formed(json!({ "replicas": 1 })).await;
     world.edit(|spec| {
@@ -571,7 +571,7 @@ async fn a_pause_in_the_middle_of_a_change_is_not_ready() {
     assert!(world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_bundle_is_deployed_and_an_invalid_one_leaves_it_running() {
     let mut world = formed(json!({
         "app": { "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } },
@@ -596,7 +596,7 @@ async fn a_bundle_is_deployed_and_an_invalid_one_leaves_it_running() {
     assert!(world.is("AppDeployed"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_application_removed_from_the_spec_becomes_unmanaged() {
     let from = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
     let mut world = World::new(json!({ "app": { "bundle": from } }));
@@ -618,7 +618,7 @@ async fn an_application_removed_from_the_spec_becomes_unmanaged() {
     assert!(world.is("Ready") && world.is("AppDeployed"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_refused_bundle_causes_one_event() {
     let mut world = formed(json!({
         "app": { "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } },
@@ -674,7 +674,7 @@ const CHANGES: [(&str, Change); 6] = [
     }),
 ];
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn nothing_is_written_after_a_change_is_reported_complete() {
     let mut world = formed(json!({})).await;
     for (change, make) in CHANGES {
@@ -704,7 +704,7 @@ async fn nothing_is_written_after_a_change_is_reported_complete() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pause_stops_everything_but_the_status() {
     let mut world = formed(json!({})).await;
     world.edit(|spec| {
@@ -723,7 +723,7 @@ async fn a_pause_stops_everything_but_the_status() {
     assert_eq!(world.voters(), [0, 1, 2, 3, 4]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn api_conflicts_and_errors_end_only_the_reconciliation() {
     let world = World::new(json!({}));
     for (path, method, code, category) in [
@@ -753,7 +753,7 @@ fn owners(world: &World, ordinal: u32) -> usize {
     owners.map_or(0, Vec::len)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn claims_are_owned_as_the_spec_says() {
     let mut world = formed(json!({ "volumeClaims": { "whenDeleted": "Delete" } })).await;
     assert_eq!(owners(&world, 1), 1);
@@ -762,7 +762,7 @@ async fn claims_are_owned_as_the_spec_says() {
     assert_eq!(owners(&world, 1), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_restored_api_server_does_not_bring_back_an_older_spec() {
     let spec = json!({ "replicas": 1, "volumeClaims": { "whenDeleted": "Delete" } });
     let mut world = formed(spec).await;
@@ -779,7 +779,7 @@ async fn a_restored_api_server_does_not_bring_back_an_older_spec() {
     assert_eq!(owners(&world, 0), 0);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_monitor_comes_and_goes_with_the_spec_and_its_crd() {
     let mut world = formed(json!({})).await;
     let monitor = "monitoring.coreos.com/v1/namespaces/shop/podmonitors/orders";
@@ -801,7 +801,7 @@ async fn a_pod_monitor_comes_and_goes_with_the_spec_and_its_crd() {
     assert!(writes(world.api.take_log()).is_empty());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_leaders_label_follows_the_leader() {
     let mut world = formed(json!({})).await;
     let leaders = |world: &World| {

@@ -90,7 +90,7 @@ fn owned(world: &World) -> usize {
     claims.count()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn claims_are_released_even_while_the_rest_of_the_spec_is_blocked() {
     let mut cases = refusals().to_vec();
     cases.push(("Paused", json!({ "paused": true })));
@@ -121,7 +121,7 @@ async fn claims_are_released_even_while_the_rest_of_the_spec_is_blocked() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_cluster_is_monitored_while_its_spec_is_refused() {
     for (reason, fault) in refusals() {
         let mut world = formed(json!({})).await;
@@ -159,7 +159,7 @@ async fn the_cluster_is_monitored_while_its_spec_is_refused() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_that_was_never_created_raises_no_quorum_alert() {
     for (reason, fault) in refusals().into_iter().take(3) {
         let world = World::new(fault);
@@ -171,7 +171,7 @@ async fn a_cluster_that_was_never_created_raises_no_quorum_alert() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_group_that_rejects_the_token_is_not_reported_as_lost() {
     let mut world = formed(json!({})).await;
     let secret = "v1/namespaces/shop/secrets/orders-auth";
@@ -201,7 +201,7 @@ async fn a_group_that_rejects_the_token_is_not_reported_as_lost() {
     assert!(world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_transient_api_error_is_not_blamed_on_the_spec() {
     for code in [500, 503, 429] {
         let mut world = formed(json!({})).await;
@@ -225,7 +225,7 @@ fn held(world: &World) -> Option<String> {
         .filter(|_| plan.message.unwrap_or_default().contains("injected"))
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_restart_is_reported_and_the_status_stays_current() {
     // Two disruption budgets that match the pod, and a webhook that denies the request.
     for code in [500, 403] {
@@ -245,7 +245,7 @@ async fn a_refused_restart_is_reported_and_the_status_stays_current() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_refused_label_blocks_nothing_else() {
     let mut world = formed(json!({})).await;
     silence(&world, &[0], false);
@@ -269,7 +269,7 @@ fn margin(world: &World) -> Option<String> {
     line.split(' ').next_back().map(str::to_owned)
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn quorum_loss_is_reported_only_when_certain() {
     let mut world = World::new(json!({}));
     world.pass().await;
@@ -298,7 +298,7 @@ fn image(world: &World) -> String {
     image.rsplit('/').next().unwrap_or_default().to_owned()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_image_removed_from_the_spec_keeps_running() {
     let named = |version: u32| json!({ "image": format!("registry.example/flower:{version}") });
     let mut world = formed(named(1)).await;
@@ -328,7 +328,7 @@ async fn an_image_removed_from_the_spec_keeps_running() {
     assert_eq!(image(&world), "flower:2");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_image_that_never_ran_is_not_kept() {
     let typo = json!({ "image": "registry.example/flower:tpyo" });
     let too_small = json!({ "resources": { "limits": { "memory": "64Mi" } } });

@@ -36,7 +36,7 @@ async fn restarted(world: &mut World, before: &[Value]) -> Vec<bool> {
         .collect()
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn only_supported_changes_are_made_in_place() {
     for (limits, new_image, old_nodes, restart) in [
         (json!({ "memory": "1Gi" }), false, false, false),
@@ -61,7 +61,7 @@ async fn only_supported_changes_are_made_in_place() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn refused_infeasible_and_long_deferred_resizes_restart_the_pod() {
     let mut world = World::sizable(json!({})).await;
     let before = world.uids("pods");
@@ -90,7 +90,7 @@ async fn refused_infeasible_and_long_deferred_resizes_restart_the_pod() {
     assert_eq!(restarted(&mut world, &before).await, [true; 3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pending_resize_is_withdrawn_when_the_spec_is_reverted() {
     let mut world = World::sizable(json!({})).await;
     let before = world.uids("pods");
@@ -101,7 +101,7 @@ async fn a_pending_resize_is_withdrawn_when_the_spec_is_reverted() {
     assert_eq!(restarted(&mut world, &before).await, [false; 3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_worker_count_restarts_a_pod_unless_someone_else_resized_it() {
     let mut world = World::sizable(json!({})).await;
     let before = world.uids("pods");
@@ -120,7 +120,7 @@ async fn a_new_worker_count_restarts_a_pod_unless_someone_else_resized_it() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn memory_is_lowered_in_place_once_the_node_has_freed_it() {
     for (memory, restart) in [("300Mi", false), ("256Mi", true)] {
         let mut world = World::sizable(json!({})).await;

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::support::world::{World, address, claim, pod};
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_full_volume_degrades_and_refused_writes_are_not_ready() {
     let world = World::formed(json!({})).await;
     assert_eq!(world.leader(), Some(0));
@@ -42,7 +42,7 @@ async fn a_full_volume_degrades_and_refused_writes_are_not_ready() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_holds_the_quorum_is_a_risk() {
     for (hosts, reason) in [
         ("aaa", "True VotersColocated"),
@@ -64,7 +64,7 @@ async fn a_node_that_holds_the_quorum_is_a_risk() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_oom_kill_counts_once_across_operator_restarts() {
     let mut world = World::formed(json!({})).await;
     for (ordinal, reason, second, total) in [
@@ -84,7 +84,7 @@ async fn each_oom_kill_counts_once_across_operator_restarts() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pod_on_a_dead_node_is_not_ready() {
     let world = World::formed(json!({})).await;
     world.change(&pod(2), |pod| {
@@ -94,7 +94,7 @@ async fn a_pod_on_a_dead_node_is_not_ready() {
     assert_eq!(world.status().ready_replicas, 2);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn storage_is_the_smallest_actual_capacity() {
     let world = World::formed(json!({})).await;
     for (ordinal, size) in (0..).zip(["1Gi", "900Mi", "20Gi"]) {

@@ -158,7 +158,7 @@ fn a_deleted_claim_is_kept_while_the_group_needs_its_vote() {
     ]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deleted_claim_of_the_only_member_is_replaced_once_others_have_a_copy() {
     let mut world = World::new(json!({ "replicas": 1 }));
     world.settle().await;
@@ -240,10 +240,13 @@ fn condition(world: &World, type_: &str) -> (String, String) {
     (found.reason.clone(), found.message.clone())
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_deferred_deployment_blocks_nothing_else() {
     let from = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
     let mut world = World::new(json!({ "app": { "bundle": from } }));
+    // A deferral lasts a few polls on the real clock, and must not end by itself.
+    let ctx = Arc::get_mut(&mut world.ctx).expect("the one owner");
+    ctx.settings.poll = Duration::from_secs(86_400);
     world.settle().await;
     world.bundle("export const a = 1;");
     world.nodes.0.lock().importing = true;
@@ -287,7 +290,7 @@ async fn a_deferred_deployment_blocks_nothing_else() {
     assert!(world.is("AppDeployed") && world.is("Ready"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_template_of_the_first_release_is_kept_until_the_spec_changes_it() {
     let mut world = World::formed(json!({})).await;
     let template = |world: &World| world.api.get(SET).unwrap()["spec"]["template"].clone();

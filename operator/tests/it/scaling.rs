@@ -168,7 +168,7 @@ async fn groups_follow_lasting_usage_within_their_bounds() {
     assert_eq!(fleet.world.object().metadata.generation, generation);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_memory_limit_follows_the_recommendation_once_per_cooldown() {
     let limit = |world: &World| {
         let pod = world.api.get(&super::support::world::pod(0)).unwrap();
@@ -200,7 +200,7 @@ async fn the_memory_limit_follows_the_recommendation_once_per_cooldown() {
     assert_eq!(limit(&world), memory("512Mi"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn contradictory_bounds_are_refused() {
     for (autoscaling, why) in [
         (

@@ -39,7 +39,7 @@ fn assert_reports(world: &World, condition: &str, start: &str, text: &str) {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_object_is_named_in_a_condition() {
     let jwt =
         json!({ "issuer": "https://id.example", "audience": "shop", "keysSecretName": "typo" });
@@ -83,7 +83,7 @@ async fn a_missing_object_is_named_in_a_condition() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn missing_keys_leave_the_cluster_ready_and_the_condition_follows_the_secret() {
     let jwt =
         json!({ "issuer": "https://id.example", "audience": "shop", "keysSecretName": "jwt" });
@@ -97,7 +97,7 @@ async fn missing_keys_leave_the_cluster_ready_and_the_condition_follows_the_secr
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_rejected_bundle_and_a_refused_spec_are_metrics() {
     let bundle = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
     let mut world = World::new(json!({ "app": { "bundle": bundle } }));
@@ -132,7 +132,7 @@ async fn a_rejected_bundle_and_a_refused_spec_are_metrics() {
     assert_reports(&world, "Accepted", "False EgressInvalid", "10.0.0.0/33");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_bundle_that_partitions_reject_is_deployed_only_with_allow_partial() {
     let bundle = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
     let mut world = World::new(json!({ "app": { "bundle": bundle } }));
@@ -158,7 +158,7 @@ async fn a_bundle_that_partitions_reject_is_deployed_only_with_allow_partial() {
     assert!(world.is("AppDeployed"));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unknown_class_is_named_and_its_unbound_claims_follow_a_correction() {
     let mut world = World::sizable(json!({})).await;
     merge(
@@ -193,7 +193,7 @@ async fn an_unknown_class_is_named_and_its_unbound_claims_follow_a_correction() 
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn no_member_is_stopped_for_a_pod_that_could_not_start() {
     let variable =
         json!({ "name": "X", "valueFrom": { "secretKeyRef": { "name": "typo", "key": "x" } } });
@@ -232,7 +232,7 @@ async fn no_member_is_stopped_for_a_pod_that_could_not_start() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn auto_grow_warns_at_once_about_a_class_that_cannot_expand() {
     for (class, expected) in [
         ("rigid", "False ExpansionUnsupported"),
@@ -246,7 +246,7 @@ async fn auto_grow_warns_at_once_about_a_class_that_cannot_expand() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_corrected_size_lowers_the_request_and_replaces_nothing() {
     for (corrected, request) in [("2Gi", "2Gi elastic"), ("1Gi", "1025Mi elastic")] {
         let mut world = World::sizable(json!({ "storage": { "size": "1Gi" } })).await;
@@ -265,7 +265,7 @@ async fn a_corrected_size_lowers_the_request_and_replaces_nothing() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_manual_expansion_is_lowered_only_when_it_is_infeasible() {
     let mut world = World::sizable(json!({ "storage": { "size": "1Gi" } })).await;
     world.resizes_stall = true;
@@ -293,7 +293,7 @@ async fn a_manual_expansion_is_lowered_only_when_it_is_infeasible() {
     assert_eq!(world.volumes()[1], "1025Mi elastic");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_limit_that_someone_lowered_too_far_is_reported() {
     let world = World::sizable(json!({})).await;
     for (limit, expected) in [
@@ -313,7 +313,7 @@ async fn a_limit_that_someone_lowered_too_far_is_reported() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_expired_certificate_is_reported() {
     let mut world = World::new(json!({ "tls": { "duration": "24h" } }));
     world.run(3).await;
@@ -337,7 +337,7 @@ async fn an_expired_certificate_is_reported() {
     assert_reports(&world, "CertificateValid", "True Valid", "");
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_leader_whose_only_follower_needs_a_snapshot_is_not_available() {
     let image = ImageProgress {
         sent_bytes: 0,
@@ -360,7 +360,7 @@ async fn a_leader_whose_only_follower_needs_a_snapshot_is_not_available() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn deleting_the_namespace_removes_the_metrics_before_they_can_alert() {
     for terminating in [false, true] {
         let world = World::formed(json!({})).await;

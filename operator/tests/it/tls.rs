@@ -134,7 +134,7 @@ impl Pods {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn tls_is_switched_on_and_off_in_compatible_stages() {
     let mut pods = Pods::start(json!({})).await;
     let template = |pods: &Pods| pods.world.api.get(&pod(0)).unwrap()["spec"].take();
@@ -153,7 +153,7 @@ async fn tls_is_switched_on_and_off_in_compatible_stages() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_cluster_never_starts_in_plaintext() {
     let mut world = World::new(json!({ "tls": {} }));
     world.run(1).await;
@@ -172,7 +172,7 @@ async fn a_new_cluster_never_starts_in_plaintext() {
     );
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_ca_is_published_before_it_is_used() {
     let mut pods = Pods::start(json!({ "tls": {} })).await;
     let (old, uids) = (pods.pki().identity, pods.world.uids("pods"));
@@ -189,7 +189,7 @@ async fn a_new_ca_is_published_before_it_is_used() {
     assert_eq!(pods.world.uids("pods"), uids);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_new_group_gets_its_names_while_a_pod_is_down() {
     let mut pods = Pods::start(json!({ "tls": {} })).await;
     pods.world.node(2, |node| node.up = false);
@@ -199,7 +199,7 @@ async fn a_new_group_gets_its_names_while_a_pod_is_down() {
     verify::identity(&pods.pki().identity, &[name], day(0)).unwrap();
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_provided_secret_is_checked_and_its_ca_can_change_at_once() {
     let mut pods = Pods::start(json!({ "tls": {} })).await;
     let [first, good] = [(); 2].map(|()| issue(&NAMES, day(0)));

@@ -32,7 +32,7 @@ fn forecast(world: &World, ordinal: u32, hours: u64) {
     world.node(ordinal, |node| node.capacity.forecast = Some(forecast));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn claims_expand_without_a_leader_and_new_ones_get_the_new_size() {
     let mut world = cluster("1Gi elastic").await;
     let before = (world.uids("pods"), world.uids(CLAIMS));
@@ -49,7 +49,7 @@ async fn claims_expand_without_a_leader_and_new_ones_get_the_new_size() {
     assert_eq!(world.volumes(), ["2Gi elastic"; 3]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn members_are_replaced_one_at_a_time_and_the_leader_last() {
     for wanted in ["2Gi rigid", "512Mi rigid", "1Gi elastic"] {
         let mut world = cluster("1Gi rigid").await;
@@ -66,7 +66,7 @@ async fn members_are_replaced_one_at_a_time_and_the_leader_last() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_unsafe_replacement_holds_and_can_be_reverted() {
     let nothing: fn(&World) = |_| {};
     for (wanted, prepare, why) in [
@@ -108,7 +108,7 @@ async fn an_unsafe_replacement_holds_and_can_be_reverted() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_missing_class_blocks_neither_repairs_nor_scaling() {
     let mut world = cluster("1Gi rigid").await;
     want(&world, "1Gi typo");
@@ -120,7 +120,7 @@ async fn a_missing_class_blocks_neither_repairs_nor_scaling() {
     assert_eq!(world.volumes(), ["1Gi rigid"; 5]);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_quota_refusal_is_reported_and_replaces_nothing() {
     let mut world = cluster("1Gi elastic").await;
     let before = world.uids(CLAIMS);
@@ -134,7 +134,7 @@ async fn a_quota_refusal_is_reported_and_replaces_nothing() {
     assert_eq!(world.uids(CLAIMS), before);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn rounded_enlarged_and_retained_claims_are_kept() {
     let mut world = cluster("1Gi rigid").await;
     let before = world.uids(CLAIMS);
@@ -163,7 +163,7 @@ async fn rounded_enlarged_and_retained_claims_are_kept() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_pending_file_system_resize_restarts_the_pod() {
     for leaderless in [false, true] {
         let mut world = cluster("1Gi elastic").await;
@@ -179,7 +179,7 @@ async fn a_pending_file_system_resize_restarts_the_pod() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn auto_grow_expands_up_to_the_cap_even_beside_a_stuck_claim() {
     for (max, grown) in [("10Gi", "1536Mi elastic"), ("1200Mi", "1200Mi elastic")] {
         let spec = json!({ "storage": { "size": "1Gi", "autoGrow": { "maxSize": max } } });
@@ -199,7 +199,7 @@ async fn auto_grow_expands_up_to_the_cap_even_beside_a_stuck_claim() {
     }
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn the_status_shows_the_worst_member_and_ignores_drift() {
     let world = cluster("1Gi elastic").await;
     assert_eq!(world.status().days_until_full, None);

@@ -1,20 +1,27 @@
 //! The port for probes and metrics, which any pod in the cluster can reach.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    io::{ErrorKind, Read},
+    sync::{Arc, mpsc},
+    time::Duration,
+};
 
 use flower_operator::web::{self, Health};
 use serde_json::json;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
-    time::timeout,
+    time::sleep,
 };
 use tokio_util::sync::CancellationToken;
 
 use super::support::world::World;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn probes_are_answered_despite_many_unfinished_requests() {
+    // A blocking task stops the paused clock, so that no connection times out before the probe.
+    let (resume, stopped) = mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || stopped.recv());
     let world = World::new(json!({}));
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
@@ -40,10 +47,17 @@ async fn probes_are_answered_despite_many_unfinished_requests() {
     let read = probe.read_to_string(&mut answer).await;
     read.expect("an answer");
     assert!(answer.starts_with("HTTP/1.1 200 OK"), "{answer}");
-    for mut stream in crowd {
+    drop(resume);
+    let minute = Duration::from_secs(60);
+    sleep(minute).await;
+    for stream in crowd {
         // The connection must close, with or without a response.
-        let closed = timeout(Duration::from_secs(60), stream.read_to_end(&mut Vec::new())).await;
-        assert!(closed.is_ok(), "a connection is still open");
+        let mut stream = stream.into_std().expect("a socket");
+        stream.set_nonblocking(false).expect("a socket");
+        stream.set_read_timeout(Some(minute)).expect("a socket");
+        let end = stream.read_to_end(&mut Vec::new());
+        let open = end.is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+        assert!(!open, "a connection is still open");
     }
     stop.cancel();
     serving.await.expect("without a panic");
