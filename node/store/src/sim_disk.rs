@@ -458,6 +458,13 @@ impl Disk for SimDisk {
             .map(|id| world.files[*id].current.len() as u64))
     }
 
+    fn allocated(&self, file: FileName) -> io::Result<u64> {
+        let world = self.world.lock();
+        world.alive(self.bound.unwrap_or(world.epoch))?;
+        let id = world.names.get(&file);
+        Ok(id.map_or(0, |id| world.files[*id].blocks.len() as u64 * BLOCK))
+    }
+
     fn rename(&self, from: FileName, to: FileName) -> io::Result<()> {
         let mut world = self.world.lock();
         let epoch = self.bound.unwrap_or(world.epoch);
