@@ -3,21 +3,24 @@
 
 use std::{sync::Arc, time::Duration};
 
-use flower_api::admin::path;
 use flower_engine::{
     Deadline, Limits, inspect,
     sequencer::{Command, Reply},
 };
+use flower_server::workers::Purpose;
 use serde_json::{Value, json};
 
-use crate::support::{
-    self, TestNode,
-    group::{group, member, of, step},
-    quick, until,
+use crate::{
+    support::{
+        self, PATIENCE, TestNode,
+        group::{group, transfer},
+        quick, until,
+    },
+    worker_gate::WorkerGate,
 };
 
 /// Rows per call, and number of calls.
-const ROWS: (u64, u64) = (250, 48);
+const ROWS: (u64, u64) = (250, 16);
 
 const APP: &str = r#"
 import { derived, mutation, query, t, table } from "@flower/sdk";
@@ -64,16 +67,25 @@ async fn a_backfill_survives_a_leader_change_and_refuses_no_write() {
         fill(&nodes[0].http, call * ROWS.0, ROWS.0).await;
     }
     let before = nodes[0].http.report().await.deployment.unwrap();
+    let mut gate = WorkerGate::close(&nodes[0], Purpose::Mutation).await;
     let deploying = nodes[0].http.clone();
     let deploying = tokio::spawn(async move { deploying.deploy(&priced()).await });
-    until("the build is seen", async || {
+    // The backfill advances one batch at a time, so the leader changes in the middle.
+    let mut seen = loop {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+        gate = gate.admit_waiting(&nodes[0], Purpose::Mutation).await;
         let deployment = nodes[0].http.report().await.deployment.unwrap();
-        deployment.build.is_some_and(|build| build.done > 0)
-    })
-    .await;
-    step(&nodes[0], path::TRANSFER, &of(member(&nodes[1]))).await;
+        assert_eq!(deployment.hash, before.hash);
+        assert_eq!(deployment.failed_build, None);
+        match deployment.build {
+            Some(build) if build.done > 0 => break build.done,
+            Some(_) => {}
+            None => assert!(!deploying.is_finished(), "{:?}", deploying.await),
+        }
+    };
+    transfer(&nodes[0], &nodes[1]).await;
+    drop(gate);
     let mut rows = ROWS.0 * ROWS.1;
-    let mut seen = 0;
     let hash = loop {
         // No call fails, regardless of which node leads.
         fill(&nodes[1].http, rows, 1).await;
@@ -124,7 +136,7 @@ async fn a_backfill_completes_without_a_waiting_caller() {
         managed_by: None,
         seen: None,
     };
-    let deadline = node.env.clock.mono() + Duration::from_secs(20);
+    let deadline = node.env.clock.mono() + PATIENCE;
     let router = &node.running.service().unwrap().router;
     let reply = router.lead(work, deadline).await.unwrap();
     let begun = matches!(reply, Reply::Deployed { building: true, .. });

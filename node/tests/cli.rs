@@ -256,7 +256,7 @@ fn refusals(url: &str) {
         "--read",
         "fresh",
         "--timeout",
-        "5",
+        "60",
     ]);
     assert_eq!(code, 3);
     let told: Value = serde_json::from_str(&told).unwrap();
@@ -291,16 +291,23 @@ fn reports(admin: &str) {
     assert!(code == 0 && text.contains("resident set"), "{text}");
 }
 
+/// Replaces a file in one step, so that `flower dev` never reads it half written.
+fn replace(path: &str, text: impl AsRef<[u8]>) {
+    let next = format!("{path}.next");
+    std::fs::write(&next, text).unwrap();
+    std::fs::rename(next, path).unwrap();
+}
+
 /// Invalid source is reported and changes nothing. Valid source is deployed and keeps the data.
 fn reloads(dev: &mut Dev, app: &str, url: &str) {
-    std::fs::write(app, "export const read = nonsense(").unwrap();
+    replace(app, "export const read = nonsense(");
     let refused = dev.event("refused");
     assert_eq!(refused["problem"]["code"], "bad-bundle", "{refused}");
     assert_eq!(
         json(&["query", "read", r#"{"key":"tea"}"#, "--url", url])["result"],
         7
     );
-    std::fs::write(app, COUNTER.replace("db.counters", "db.countres")).unwrap();
+    replace(app, COUNTER.replace("db.counters", "db.countres"));
     let found = dev.event("found");
     let error = found["errors"][0].as_str().unwrap();
     assert!(error.contains("has no table countres"), "{error}");
@@ -310,7 +317,7 @@ fn reloads(dev: &mut Dev, app: &str, url: &str) {
         COUNTER.replace("value: t.int() }", typo),
         COUNTER.to_owned(),
     ] {
-        std::fs::write(app, text).unwrap();
+        replace(app, text);
         let deployed = dev.event("deployed").to_string();
         assert!(deployed.contains("field 'colour'"), "{deployed}");
     }
@@ -318,7 +325,7 @@ fn reloads(dev: &mut Dev, app: &str, url: &str) {
         "return row ? row.value : 0;",
         r#"return [row.value, "second"];"#,
     );
-    std::fs::write(app, second).unwrap();
+    replace(app, second);
     dev.event("deployed");
     let found = json(&["query", "read", r#"{"key":"tea"}"#, "--url", url]);
     assert_eq!(found["result"], json!([7, "second"]));

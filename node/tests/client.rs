@@ -269,12 +269,7 @@ fn flower_watch_resumes_after_a_restart() {
     let url = dev.url();
     let call = |by: i64| {
         let args = json!({ "key": "a", "by": by }).to_string();
-        let args = ["--output", "json", "call", "bump", &args, "--url", &url];
-        // On a busy machine, loading the application may time out. The call then has no effect.
-        common::eventually("the call is done", || {
-            let (code, out, _) = common::run(&args);
-            (code == 0).then(|| serde_json::from_str::<Value>(&out).unwrap())
-        })
+        common::json(&["call", "bump", &args, "--url", &url])
     };
     let first = call(3);
     let args = [
@@ -290,12 +285,7 @@ fn flower_watch_resumes_after_a_restart() {
     ];
     let (child, mut lines) = piped(flower(&args));
     let mut process = Process(child);
-    let mut step = || loop {
-        let told: Value = serde_json::from_str(&line(&mut lines)).unwrap();
-        if told["problem"]["code"] != "budget" {
-            return told;
-        }
-    };
+    let mut step = || serde_json::from_str::<Value>(&line(&mut lines)).unwrap();
     let told = step();
     assert_eq!(
         (&told["value"], &told["revision"]),

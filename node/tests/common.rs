@@ -20,10 +20,7 @@ use flower_cli::{
 };
 use serde_json::Value;
 
-pub use crate::support::ports::reserve_ports;
-
-/// The timeout for any wait, long enough for a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub use crate::support::{PATIENCE, ports::reserve_ports};
 
 pub const COUNTER: &str = r#"
 import { fault, mutation, query, t, table } from "@flower/sdk";
@@ -71,6 +68,8 @@ fn command(program: Option<&Path>, args: &[&str]) -> Command {
     for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("FLOWER_")) {
         command.env_remove(name);
     }
+    // On a busy machine, a call can exceed the default time limit.
+    command.env("FLOWER_LIMIT_WALL_MS", "60000");
     command.args(args).stdin(Stdio::null());
     command
 }

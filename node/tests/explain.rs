@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::{
     common::run,
-    support::{TestNode, quick, until},
+    support::{PATIENCE, TestNode, quick, until},
 };
 
 const ORDERS: &str = include_str!("../../docs/examples/orders.js");
@@ -194,7 +194,7 @@ async fn explains_a_query_that_exceeds_the_time_limit() {
     // It runs out of gas after a call's time limit, but long before that of an explanation.
     settings.limits.gas = 60_000;
     settings.limits.wall_ms = 500;
-    settings.limits.build.wall_ms = 60_000;
+    settings.limits.build.wall_ms = PATIENCE.as_millis() as u64;
     let shop = Shop {
         node: TestNode::serving(source, settings).await,
         customer: String::new(),

@@ -365,9 +365,8 @@ export const add = mutation({ args: { n: t.int() } }, (tx, { n }) => { tx.items.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn a_nonterminating_function_is_skipped_and_the_rest_is_checked() {
     let dir = tempfile::tempdir().unwrap();
-    // It must run out of gas rather than time, even on a slow machine.
     let mut serve = quick();
-    serve.limits.wall_ms = 15_000;
+    serve.limits.gas = 1_000;
     let node = TestNode::serving(ENDLESS, serve).await;
     // The function never terminates for a negative number.
     for n in [2, -2, 8] {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::support::{
     self,
-    group::{group, member, of, step},
+    group::{group, member, transfer},
     no_fence, quick,
 };
 
@@ -95,8 +95,7 @@ async fn any_node_takes_calls_and_keys_survive_the_leader() {
     let clients: Vec<_> = (0..4)
         .map(|c| tokio::spawn(forty_bumps(nodes[1 + c % 2].http.clone(), c)))
         .collect();
-    let next = member(&nodes[1]);
-    step(&nodes[0], path::TRANSFER, &of(next)).await;
+    transfer(&nodes[0], &nodes[1]).await;
     let old = nodes.remove(0);
     old.running.stop().await.unwrap();
     for client in clients {

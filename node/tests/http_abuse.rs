@@ -8,6 +8,7 @@ mod floods;
 mod gone;
 
 use std::{
+    collections::BTreeSet,
     io::Write,
     net::SocketAddr,
     sync::{
@@ -26,7 +27,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::support::{self, TestNode, quick, until};
+use crate::support::{self, PATIENCE, TestNode, quick, until};
 
 const APP: &str = r#"
 import { mutation, query, t, table } from "@flower/sdk";
@@ -36,9 +37,7 @@ export const ping = query(() => "pong");
 export const long = query({ args: { n: t.int() } }, (db, { n }) => "x".repeat(1 << 20) + n);
 "#;
 
-/// The node must answer a corrupted request, or close its connection, within this time.
-const LONG: Duration = Duration::from_secs(60);
-/// Time to wait for a response before closing the sending side.
+/// How long to wait for something that may never happen.
 const SHORT: Duration = Duration::from_millis(100);
 /// Maximum memory growth under abuse that sends many times as much.
 const GROWTH: u64 = 160 << 20;
@@ -152,29 +151,34 @@ impl Latencies {
     }
 }
 
-/// Sends bytes and returns everything received until the server closes. Write errors are ignored,
-/// because the server may stop reading.
-async fn say(at: SocketAddr, bytes: &[u8]) -> Vec<u8> {
-    say_on(at, bytes, true).await
-}
-
-/// Like [`say`]. Closes the sending side only if `ends` is set.
-async fn say_on(at: SocketAddr, bytes: &[u8], ends: bool) -> Vec<u8> {
+/// Ignores write errors, because the server may stop reading.
+async fn send(at: SocketAddr, bytes: &[u8]) -> TcpStream {
     let mut stream = TcpStream::connect(at).await.unwrap();
     let _ = stream.write_all(bytes).await;
-    let mut said = Vec::new();
-    if ends {
-        // Let a complete request be answered first, because the server treats a half-close as a
-        // disconnect.
-        let whole = tokio::time::timeout(SHORT, stream.read_to_end(&mut said));
-        if whole.await.is_ok() {
-            return said;
-        }
-        let _ = stream.shutdown().await;
-    }
-    let read = tokio::time::timeout(LONG, stream.read_to_end(&mut said)).await;
+    stream
+}
+
+async fn read_until_closed(mut stream: TcpStream, mut said: Vec<u8>) -> Vec<u8> {
+    let read = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut said)).await;
     assert!(read.is_ok(), "a connection that was given up is still open");
     said
+}
+
+/// Sends bytes and returns everything received until the server closes.
+async fn say(at: SocketAddr, bytes: &[u8]) -> Vec<u8> {
+    read_until_closed(send(at, bytes).await, Vec::new()).await
+}
+
+/// Like [`say`], but closes the sending side, which the server treats as a disconnect. If the
+/// request `is_complete`, its response begins before that.
+async fn say_and_leave(at: SocketAddr, bytes: &[u8], is_complete: bool) -> Vec<u8> {
+    let mut stream = send(at, bytes).await;
+    let mut said = Vec::new();
+    let limit = if is_complete { PATIENCE } else { SHORT };
+    let begun = tokio::time::timeout(limit, stream.read_buf(&mut said)).await;
+    assert!(begun.is_ok() || !is_complete, "no response");
+    let _ = stream.shutdown().await;
+    read_until_closed(stream, said).await
 }
 
 fn requests() -> Vec<Vec<u8>> {
@@ -244,7 +248,7 @@ async fn corrupted_requests_are_answered_or_closed() {
             _ => dice.damage(&mut bytes, &valid),
         }
         let at = [node.http.calls, node.http.admin][dice.below(2)];
-        let said = say(at, &bytes).await;
+        let said = say_and_leave(at, &bytes, matches!(round % 8, 1..=4)).await;
         if round % 4 == 0 {
             meanwhile.call(&node).await;
         }
@@ -292,7 +296,7 @@ async fn bad_utf8_and_oversized_bodies_are_refused() {
         "{told}"
     );
     // A huge declared length is refused without waiting for the body.
-    let told = said(say_on(at, &call(b"{", 1 << 40), false).await);
+    let told = said(say(at, &call(b"{", 1 << 40)).await);
     assert!(told.starts_with("HTTP/1.1 413"), "{told}");
     // An endless header.
     let mut head = b"GET /readyz HTTP/1.1\r\nhost: localhost\r\nx: ".to_vec();
@@ -360,7 +364,7 @@ async fn slow_and_endless_senders_use_bounded_memory_and_are_closed() {
     assert!(cut > 20, "{cut} of 40 bodies without end were cut off");
     for mut stream in slow {
         let mut said = Vec::new();
-        let ended = tokio::time::timeout(LONG, stream.read_to_end(&mut said)).await;
+        let ended = tokio::time::timeout(PATIENCE, stream.read_to_end(&mut said)).await;
         assert!(
             ended.is_ok(),
             "a head that stopped in the middle is still waited for"
@@ -379,11 +383,12 @@ fn accepted(at: SocketAddr) -> usize {
     let port = format!(":{:04X}", at.port());
     let table = std::fs::read_to_string("/proc/self/net/tcp").unwrap();
     let rows = table.lines().skip(1);
-    rows.filter(|row| {
+    let inodes = rows.filter_map(|row| {
         let fields: Vec<&str> = row.split_whitespace().collect();
-        fields[1].ends_with(&port) && fields[3] == "01" && fields[9] != "0"
-    })
-    .count()
+        (fields[1].ends_with(&port) && fields[3] == "01" && fields[9] != "0").then(|| fields[9])
+    });
+    // Rows can repeat while other processes open sockets.
+    BTreeSet::from_iter(inodes).len()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -428,8 +433,7 @@ async fn many_connections_do_not_lock_out_other_clients() {
         for _ in 0..50 {
             let request =
                 format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n");
-            let told =
-                String::from_utf8_lossy(&say_on(at, request.as_bytes(), false).await).into_owned();
+            let told = String::from_utf8_lossy(&say(at, request.as_bytes()).await).into_owned();
             assert!(told.starts_with("HTTP/1.1 200"), "{told}");
             assert!(accepted(at) <= 32, "{} connections", accepted(at));
         }

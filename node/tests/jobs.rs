@@ -10,12 +10,12 @@ use std::{
     process::Command,
 };
 
-use flower_api::admin::{AdminApi, OfMember};
+use flower_api::admin::AdminApi;
 use serde_json::{Value, json};
 
 use crate::common::{
     self, COUNTER, Node, eventually, fence,
-    group::{form, join, leader, leads, start, wait},
+    group::{form, join, leader, leads, start, transfer, wait},
     run,
 };
 
@@ -132,12 +132,8 @@ fn a_member_seeded_from_a_snapshot_runs_the_timers() {
     });
     let second = Node::start(dir.path(), "b", &[]);
     join(&first, &second);
-    let report = second.report("it has a snapshot", |r| r.images_received > 0);
-    let call = OfMember {
-        fence: fence(&leads(&first)),
-        member: report.identity.member.unwrap(),
-    };
-    wait(first.admin_client().transfer(&first.admin(), &call)).unwrap();
+    second.report("it has a snapshot", |r| r.images_received > 0);
+    transfer(&[&first, &second], &second);
     assert_eq!(second.metric("flower_feature_level"), 1.0);
     assert_eq!(second.json("timers")[0]["pending"], 500);
     second.json("timers retry ring --all");
@@ -174,7 +170,8 @@ fn jobs_survive_export_and_import() {
 #[test]
 fn failed_timers_are_listed_retried_and_cancelled() {
     let dir = tempfile::tempdir().unwrap();
-    let node = single(dir.path(), "a", APP, &[]);
+    // One timer loops until it runs out of gas.
+    let node = single(dir.path(), "a", APP, &["--limit-gas", "500"]);
     node.set_timers(-2..1, 0);
     let failed = r#"flower_timers{timer="ring",state="failed"}"#;
     eventually("both are parked", || {

@@ -4,27 +4,25 @@
 
 use std::{
     path::Path,
-    process::Command,
+    process::{Command, Stdio},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-use flower_api::{
-    admin::{AdminApi, Deploy},
-    report::{BuildInfo, Report},
-};
-use flower_cli::admin_client::AdminClient;
+use flower_api::report::{BuildInfo, Report};
 
 use crate::common::{
-    Node, eventually,
-    group::{form, leader, leads, start, wait, write_until},
+    Node, Process, eventually, flower,
+    group::{form, leader, start, write_until},
     json,
 };
 
-/// Rows per call that fills the table, and number of calls.
-const ROWS: (u64, u64) = (250, 16);
+/// Rows per call that fills the table.
+const FILL_ROWS: u64 = 250;
+/// Rows that are added before each backfill.
+const ROUND_ROWS: u64 = 6 * FILL_ROWS;
 
 const APP: &str = r#"
 import { derived, mutation, query, t, table } from "@flower/sdk";
@@ -36,13 +34,13 @@ export const add = mutation({ args: {} }, (tx) => { tx.parts.insert({ kind: 1000
 export const added = query({ args: {} }, (db) => db.parts.byKind.range({ kind: 1000 }).count());
 "#;
 
-/// Adds a slow derived value per part, and one per kind that depends on them.
-fn priced(factor: u64) -> String {
+/// Adds a derived value per part, which takes `work` iterations to compute.
+fn priced(factor: u64, work: u64) -> String {
     format!(
         "{APP}
 const price = derived('price', {{ part: t.id('parts') }}, t.int(), (db, {{ part }}) => {{
   let sum = 0;
-  for (let n = 0; n < 50000; n++) sum = (sum * 31 + n) % 1000003;
+  for (let n = 0; n < {work}; n++) sum = (sum * 31 + n) % 1000003;
   return db.parts.get(part).cents * {factor} + sum;
 }}, {{ materialize: {{ each: parts }}, index: 'byValue' }});
 export const prices = query({{ args: {{}} }}, (db) => db.price.byValue.range().count());
@@ -50,95 +48,117 @@ export const prices = query({{ args: {{}} }}, (db) => db.price.byValue.range().c
     )
 }
 
-fn deploy(node: &Node, source: String) {
-    let call = Deploy {
-        fence: serde_json::from_value(serde_json::json!({})).unwrap(),
-        source,
-        managed_by: None,
-    };
-    // The caller may get a progress report, or lose its node.
-    let _ = wait(AdminClient::default().deploy(&node.admin(), &call));
+fn hash(report: &Report) -> Option<&str> {
+    Some(&report.deployment.as_ref()?.hash)
 }
 
-/// Waits for a backfill to reach `percent` or to end. The time limit applies to each tenth of it.
-fn follow(node: &Node, percent: u64) {
-    for step in (0..=percent).step_by(10) {
-        node.report("the build advances", |report| {
-            let build = report.deployment.as_ref().and_then(|d| d.build.as_ref());
-            build.is_none_or(|build| build.done * 100 >= build.total * step)
+fn backfill(report: &Report) -> Option<&BuildInfo> {
+    let deployment = report.deployment.as_ref()?;
+    assert_eq!(deployment.failed_build, None);
+    deployment.build.as_ref()
+}
+
+/// Waits until a backfill has passed `percent` of its rows, or has replaced the bundle `old`. The
+/// time limit applies to each batch.
+fn follow(node: &Node, old: &str, percent: u64) -> Report {
+    let mut done = 0;
+    loop {
+        let report = node.report("the backfill advances", |report| match backfill(report) {
+            Some(build) => build.done > done,
+            None => hash(report).is_some_and(|hash| hash != old),
+        });
+        match backfill(&report) {
+            Some(build) if build.done * 100 <= build.total * percent => done = build.done,
+            _ => return report,
+        }
+    }
+}
+
+/// Kills the leader once the backfill has passed `percent`, and restarts it. Returns whether its
+/// successor was seen to resume the backfill.
+fn kill_leader(nodes: &mut [Node], old: &str, percent: u64) -> bool {
+    let before = follow(&nodes[0], old, percent);
+    let Some(seen) = backfill(&before) else {
+        return false;
+    };
+    let killed = leader(nodes, &[0, 1, 2]);
+    nodes[killed].kill();
+    let next = leader(nodes, &[(killed + 1) % 3, (killed + 2) % 3]);
+    let after = nodes[next].report("it has caught up", |report| {
+        report.positions.applied > before.positions.applied && report.deployment.is_some()
+    });
+    nodes[killed].restart(&[]);
+    nodes[killed].report("it is back", |report| report.ready);
+    backfill(&after)
+        .inspect(|build| assert!(build.done >= seen.done, "{seen} and then {build}"))
+        .is_some()
+}
+
+/// Deploys `source` and kills a leader at each point of its backfill. Returns whether all these
+/// kills interrupted it.
+fn interrupt_backfill(nodes: &mut [Node], dir: &Path, source: &str, points: [u64; 2]) -> bool {
+    let report = nodes[0].report("it has a bundle", |report| hash(report).is_some());
+    let old = hash(&report).unwrap();
+    let file = dir.join("app.js");
+    std::fs::write(&file, source).unwrap();
+    let admin = nodes[0].admin().0;
+    let mut deploy = flower(&["deploy", file.to_str().unwrap(), "--admin-url", &admin]);
+    let deploying = Process(deploy.stdout(Stdio::null()).spawn().unwrap());
+    follow(&nodes[0], old, 0);
+    // The backfill must not need its caller.
+    drop(deploying);
+    let interrupted = points.iter().all(|point| kill_leader(nodes, old, *point));
+    for node in nodes {
+        follow(node, old, 99);
+        node.report("the backfill ends", |report| {
+            backfill(report).is_none() && hash(report).is_some_and(|hash| hash != old)
         });
     }
+    interrupted
 }
 
-/// Waits until the node reports that the backfill has passed `percent` of its rows.
-fn past(node: &Node, percent: u64) -> BuildInfo {
-    let build = |report: &Report| report.deployment.as_ref().and_then(|d| d.build.clone());
-    let is_past = |b: &BuildInfo| b.done > 0 && b.done * 100 >= b.total * percent;
-    let report = node.report("the build is seen", |r| {
-        build(r).is_some_and(|b| is_past(&b))
-    });
-    build(&report).unwrap()
-}
-
-#[test]
-fn a_backfill_survives_two_leaders_killed_at_any_point() {
+fn backfill_survives(first_app: &str, points: [u64; 2]) {
     let dir = tempfile::tempdir().unwrap();
     let mut nodes = start(dir.path());
-    form(&nodes, APP);
-    for call in 0..ROWS.1 {
-        let args = format!(r#"{{"from":{},"rows":{}}}"#, call * ROWS.0, ROWS.0);
-        json(&["call", "fill", &args, "--url", &nodes[0].client()]);
-    }
+    form(&nodes, first_app);
     let done = Arc::new(AtomicBool::new(false));
     let writers: Vec<_> = nodes
         .iter()
         .map(|node| (node.client(), done.clone()))
         .map(|(url, done)| std::thread::spawn(move || write_until(&url, "add", "{}", &done)))
         .collect();
-    for (round, points) in [[0, 40], [15, 70]].into_iter().enumerate() {
-        let source = priced(round as u64 + 1);
-        let at = leader(&nodes, &[0, 1, 2]);
-        let before = leads(&nodes[at]).deployment.unwrap().hash;
-        std::thread::scope(|threads| {
-            let leading = &nodes[at];
-            threads.spawn(|| deploy(leading, source));
-            past(&nodes[(at + 1) % 3], 0);
-        });
-        for point in points {
-            let killed = leader(&nodes, &[0, 1, 2]);
-            let others: Vec<usize> = (0..3).filter(|n| *n != killed).collect();
-            follow(&nodes[others[0]], point);
-            let seen = past(&nodes[others[0]], point);
-            nodes[killed].kill();
-            let next = leader(&nodes, &others);
-            // Unless it has finished, it resumes from where it was.
-            let report = nodes[next].report("it knows", |r| r.deployment.is_some());
-            if let Some(build) = report.deployment.and_then(|d| d.build) {
-                assert!(build.done >= seen.done, "{seen} and then {build}");
-            }
-            nodes[killed].restart(&[]);
-            nodes[killed].report("it is back", |r| r.ready);
+    // A backfill that outruns a kill proves too little, so a longer one follows it.
+    let mut rows = 0;
+    for round in 1.. {
+        while rows < round * ROUND_ROWS {
+            let args = format!(r#"{{"from":{rows},"rows":{FILL_ROWS}}}"#);
+            json(&["call", "fill", &args, "--url", &nodes[0].client()]);
+            rows += FILL_ROWS;
         }
-        for node in &nodes {
-            follow(node, 90);
-            let report = node.report("the build ends", |r| {
-                r.deployment.as_ref().is_some_and(|d| d.build.is_none())
-            });
-            let deployment = report.deployment.unwrap();
-            assert_eq!(deployment.failed_build, None);
-            assert_ne!(deployment.hash, before);
+        if interrupt_backfill(&mut nodes, dir.path(), &priced(round, 15_000), points) {
+            break;
         }
+        eprintln!("the backfill of {rows} rows ended before a kill");
     }
     done.store(true, Ordering::Relaxed);
     let added: u64 = writers.into_iter().map(|w| w.join().unwrap()).sum();
-    assert!(added > 0);
     for node in &nodes {
-        for (query, count) in [("added", added), ("prices", ROWS.0 * ROWS.1 + added)] {
+        for (query, count) in [("added", added), ("prices", rows + added)] {
             let read = json(&["query", query, "{}", "--url", &node.client()]);
             assert_eq!(read["result"], count, "{query}: {read}");
         }
     }
     agreed(&nodes, dir.path());
+}
+
+#[test]
+fn a_backfill_of_new_values_survives_two_killed_leaders() {
+    backfill_survives(APP, [0, 40]);
+}
+
+#[test]
+fn a_backfill_of_changed_values_survives_two_killed_leaders() {
+    backfill_survives(&priced(0, 0), [15, 70]);
 }
 
 /// Checks that all nodes have the same state, and that the reference agrees with an export.

@@ -26,3 +26,4 @@ mod serve;
 mod support;
 mod three;
 mod watch;
+mod worker_gate;

@@ -23,7 +23,12 @@ fn node_test(file: &str) {
 }
 
 #[test]
-fn projects_are_created_bundled_and_checked() {
+fn a_new_project_installs_and_builds() {
+    node_test("init.mjs");
+}
+
+#[test]
+fn projects_are_bundled_and_checked() {
     node_test("bundler.mjs");
 }
 
@@ -38,8 +43,18 @@ fn the_test_helper_runs_an_application() {
 }
 
 #[test]
-fn actions_and_endpoints_work_on_clusters() {
+fn actions_work_on_one_node() {
     node_test("actions.mjs");
+}
+
+#[test]
+fn actions_and_endpoints_work_on_clusters() {
+    node_test("actions-clusters.mjs");
+}
+
+#[test]
+fn actions_use_npm_packages_and_web_crypto() {
+    node_test("actions-packages.mjs");
 }
 
 #[test]

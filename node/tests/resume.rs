@@ -12,7 +12,6 @@ use std::{
     time::Duration,
 };
 
-use flower_api::admin::path;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 
@@ -23,7 +22,7 @@ use crate::{
     },
     support::{
         self, Http, Watch,
-        group::{group, member, of, step},
+        group::{group, member, transfer},
         quick, until,
     },
 };
@@ -280,9 +279,9 @@ async fn watches_see_only_real_states_in_order_ending_with_the_latest() {
     let mut nodes = group(APP, serve).await;
     let work = Workload::begin(nodes.iter().map(|node| node.http.clone()).collect()).await;
     work.goes_on().await;
-    step(&nodes[0], path::TRANSFER, &of(member(&nodes[1]))).await;
+    transfer(&nodes[0], &nodes[1]).await;
     work.goes_on().await;
-    step(&nodes[1], path::TRANSFER, &of(member(&nodes[2]))).await;
+    transfer(&nodes[1], &nodes[2]).await;
     work.goes_on().await;
     // The leader stops, and tells its watches to reconnect elsewhere.
     nodes.pop().unwrap().running.stop().await.unwrap();

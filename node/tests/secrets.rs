@@ -8,7 +8,7 @@ use base64::Engine as _;
 
 use crate::common::{
     self, COUNTER, Node, flower,
-    group::{form, leads},
+    group::{form, leader},
     json,
 };
 
@@ -34,10 +34,21 @@ fn found(text: &[u8], secret: &str) -> Option<String> {
             hex,
             bytes.trim_matches(['[', ']']).to_owned(),
         ]);
-    forms.into_iter().find(|form| {
-        let form = form.as_bytes();
-        text.windows(form.len()).any(|at| at == form)
-    })
+    forms.into_iter().find(|form| contains(text, form))
+}
+
+/// A search in Rust is too slow without optimization, because the files are large.
+fn contains(text: &[u8], part: &str) -> bool {
+    // SAFETY: both pointers are valid for their lengths, and `memmem` only reads.
+    let at = unsafe {
+        libc::memmem(
+            text.as_ptr().cast(),
+            text.len(),
+            part.as_ptr().cast(),
+            part.len(),
+        )
+    };
+    !at.is_null()
 }
 
 /// Reads all files in a folder, recursively.
@@ -219,7 +230,7 @@ fn planted_secrets_are_found_nowhere() {
         code.is_some_and(|code| code != 0),
         "it started without admin tokens: {code:?}"
     );
-    leads(&nodes[0]);
+    leader(&nodes, &[0, 1]);
 
     for node in &mut nodes[..2] {
         assert_eq!(node.stop(), Some(0), "{}", node.log());

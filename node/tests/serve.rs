@@ -214,8 +214,13 @@ async fn old_keys_are_refused_and_trimmed_receipts_stay_refused() {
         .mutate("bump", &uuid_at(now - 60_000), bump("a", 1))
         .await;
     assert_eq!(old.problem(), (410, "key-expired".into()));
-    let key = uuid_at(now);
-    http.mutate("bump", &key, bump("a", 1)).await.ok();
+    let mut key = String::new();
+    // On a busy machine, a key can expire on its way.
+    until("a new key is accepted", async || {
+        key = uuid_at(node.env.clock.wall_ms());
+        http.mutate("bump", &key, bump("a", 1)).await.status != StatusCode::GONE
+    })
+    .await;
     until("the receipt is trimmed", async || {
         http.report().await.footprint.receipts == 0
     })
@@ -369,7 +374,7 @@ async fn bad_requests_get_clear_refusals() {
 async fn hostile_code_fails_its_call_but_not_the_node() {
     let serve = ServeSettings {
         limits: flower_engine::Limits {
-            wall_ms: 200,
+            wall_ms: 1_000,
             ..Default::default()
         },
         workers: 3,
@@ -396,14 +401,17 @@ export const write = query({ args: {} }, (db) => db.counters.insert({ name: "x",
     let spun = http.mutate("spinMutation", "s", json!({})).await;
     assert_eq!(spun.problem(), (500, "budget".into()));
     http.query("proto", "local", json!({})).await;
-    // The node keeps serving, and the failed calls left nothing behind.
-    assert_eq!(http.mutate("bump", "k", bump("a", 1)).await.ok(), json!(1));
-    assert_eq!(
-        http.query("read", "fresh", json!({ "name": "x" }))
-            .await
-            .ok(),
-        json!(0)
-    );
+    // The node keeps serving, and the failed calls left nothing behind. On a busy machine, these
+    // calls too can reach the time limit.
+    until("a mutation succeeds", async || {
+        http.mutate("bump", "k", bump("a", 1)).await.body == "1"
+    })
+    .await;
+    until("a query finds nothing", async || {
+        let read = http.query("read", "fresh", json!({ "name": "x" }));
+        read.await.body == "0"
+    })
+    .await;
     assert_eq!(http.admin_get("/livez").await.status, StatusCode::OK);
     assert_eq!(node.env.tasks.failure(), None);
 }

@@ -9,7 +9,11 @@ pub mod ports;
 #[path = "support/watch.rs"]
 mod watch;
 
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{
+    net::SocketAddr,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use flower_api::{
@@ -38,6 +42,9 @@ use serde_json::{Value, json};
 
 #[allow(unused_imports)]
 pub use watch::{Event, Watch};
+
+/// The timeout for anything that must happen. Only a failing test waits this long.
+pub const PATIENCE: Duration = Duration::from_secs(120);
 
 /// A node with its own data directory.
 pub struct TestNode {
@@ -200,12 +207,15 @@ pub fn no_fence() -> Fence {
     serde_json::from_value(json!({})).unwrap()
 }
 
+/// Settings for a node that stops at once, and whose time limits a busy machine does not reach.
 pub fn quick() -> ServeSettings {
-    ServeSettings {
+    let mut settings = ServeSettings {
         stop_grace: Duration::ZERO,
-        deadline: Duration::from_secs(20),
+        deadline: PATIENCE,
         ..ServeSettings::default()
-    }
+    };
+    settings.limits.wall_ms = PATIENCE.as_millis() as u64;
+    settings
 }
 
 impl TestNode {
@@ -225,10 +235,11 @@ impl TestNode {
         let [client, peer, admin] = [0, 1, 2].map(|n| SocketAddr::from(([127, 0, 0, 1], base + n)));
         let secrets = Arc::new(FixedSecrets(vec!["a secret of the tests".into()]));
         let mut consensus = ConsensusSettings::new(peer, secrets);
+        // A busy machine must not cause an election. Transfers do not wait for these timeouts.
         consensus.timing = Timing {
             heartbeat: Duration::from_millis(50),
-            election_min: Duration::from_millis(300),
-            election_max: Duration::from_millis(600),
+            election_min: Duration::from_secs(10),
+            election_max: Duration::from_secs(12),
         };
         let running = Running::start(Parts {
             env: env.clone(),
@@ -293,11 +304,9 @@ impl TestNode {
 
 /// Waits until `check` holds, and panics with `what` after a generous timeout.
 pub async fn until(what: &str, mut check: impl AsyncFnMut() -> bool) {
-    for _ in 0..1_500 {
-        if check().await {
-            return;
-        }
+    let start = Instant::now();
+    while !check().await {
+        assert!(start.elapsed() < PATIENCE, "did not happen: {what}");
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    panic!("did not happen: {what}");
 }

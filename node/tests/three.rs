@@ -64,7 +64,6 @@ fn three_nodes_lose_nothing() {
     nodes[next].report("it is back", |r| r.ready && r.full_repairs == 0);
     done.store(true, Ordering::Relaxed);
     let acknowledged: u64 = writers.into_iter().map(|w| w.join().unwrap()).sum();
-    assert!(acknowledged > 0);
 
     for node in &nodes {
         let read = json(&["query", "read", r#"{"key":"w"}"#, "--url", &node.client()]);

@@ -4,7 +4,7 @@
 use std::{
     io,
     sync::{Arc, Mutex, OnceLock},
-    time::Duration,
+    time::Instant,
 };
 
 use flower_api::limits::KIB;
@@ -17,7 +17,7 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::support::{self, Http, TestNode, Watch, quick, until};
+use crate::support::{self, Http, PATIENCE, TestNode, Watch, quick, until};
 
 const APP: &str = r#"
 import { fault, mutation, query, t, table } from "@flower/sdk";
@@ -780,7 +780,7 @@ async fn a_stalled_client_is_disconnected_and_the_others_miss_nothing() {
     // Their connections are closed too, after the data already in flight.
     for mut client in clients {
         let mut rest = Vec::new();
-        let read = tokio::time::timeout(Duration::from_secs(30), client.read_to_end(&mut rest));
+        let read = tokio::time::timeout(PATIENCE, client.read_to_end(&mut rest));
         let _ = read.await.expect("the connection ends");
     }
     // An update over the limit ends its watch with an error that names the setting.
@@ -832,7 +832,10 @@ async fn a_connection_storm_is_spread_out_and_the_number_of_watches_is_bounded()
     let http = &node.http;
     let body = json!({ "queries": [read("a", "a")] }).to_string();
     let storm = (0..60).map(|_| http.try_watch(&[], &body));
+    let start = Instant::now();
     let answers = futures::future::join_all(storm).await;
+    // The rate limit admits five at once, and five more each second.
+    let refilled = start.elapsed().as_millis() as u64 / 200 + 1;
     let mut waits = Vec::new();
     let mut open: Vec<Watch> = Vec::new();
     for answer in answers {
@@ -850,12 +853,13 @@ async fn a_connection_storm_is_spread_out_and_the_number_of_watches_is_bounded()
         }
     }
     assert!((5..=8).contains(&open.len()), "{}", open.len());
-    assert!(waits.len() > 30);
-    let (first, last) = (waits.iter().min().unwrap(), waits.iter().max().unwrap());
-    assert!(
-        *first <= 2 && *last >= 6,
-        "they come back one after the other: {waits:?}"
-    );
+    assert!(waits.len() as u64 + refilled >= 55, "{waits:?}");
+    if let (Some(first), Some(last)) = (waits.iter().min(), waits.iter().max()) {
+        assert!(
+            *first <= 2 && 5 * last + 2 * refilled >= 55,
+            "they come back one after the other: {waits:?}"
+        );
+    }
     for watch in &mut open {
         watch.find("step").await;
     }
@@ -881,7 +885,7 @@ async fn a_stopping_node_tells_its_watches_to_reconnect() {
     let moved = watch.find("moved").await;
     assert!(moved.data["retryMs"].as_u64().unwrap() <= 250);
     assert!(watch.next().await.is_none());
-    tokio::time::timeout(Duration::from_secs(20), stopping)
+    tokio::time::timeout(PATIENCE, stopping)
         .await
         .unwrap()
         .unwrap()

@@ -31,7 +31,7 @@ test("blog", async (t) => {
   const provider = await startProvider("Bob");
   t.after(provider.stop);
   const jwt = { FLOWER_JWT_ISSUER: provider.url, FLOWER_JWT_AUDIENCE: "blog", FLOWER_JWT_JWKS_URL: `${provider.url}/keys` };
-  const { url, stop } = await startDev("app/index.ts", { cwd, env: { ...jwt, FLOWER_LIMIT_WALL_MS: "10000", FLOWER_WATCH_HEARTBEAT_MS: "200" } });
+  const { url, stop } = await startDev("app/index.ts", { cwd, env: { ...jwt, FLOWER_WATCH_HEARTBEAT_MS: "200" } });
   t.after(stop);
   for (const [site, oidc] of [["test"], ["oidc", { authority: provider.url, client_id: "blog" }]]) {
     cpSync(join(cwd, "public"), join(cwd, site), { recursive: true });
@@ -89,7 +89,7 @@ test("blog", async (t) => {
     for (const title of "gij") await carol.mutate("unpublish", { article: ids[title] });
     await button(bob, "Older articles").click();
     await shows(bob, [..."lkhfedcba", "Lilac"]);
-    assert.equal(await button(bob, "Older articles").count(), 0);
+    await button(bob, "Older articles").waitFor({ state: "detached" });
     await button(bob, "Sign out").click();
     await button(bob, "Sign in").waitFor();
   });

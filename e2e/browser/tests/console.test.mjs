@@ -120,7 +120,7 @@ test("flower dev", async (t) => {
 
   await t.test("tables are live, and show stored markup as text", async () => {
     await visit(page, "Tables", "customers");
-    assert.deepEqual(await page.locator(".picker a").allTextContents(), ["customers", "orders"]);
+    await eventually(async () => assert.deepEqual(await page.locator(".picker a").allTextContents(), ["customers", "orders"]));
     await row(page, MARKUP).waitFor();
     await mutate("addCustomer", { name: "Grace" });
     await row(page, "Grace").waitFor();
@@ -189,7 +189,7 @@ test("flower dev", async (t) => {
     await button(page, "Run query").click();
     const result = async () => JSON.parse(await region(page, "Result").locator("pre").innerText());
     await eventually(async () => assert.deepEqual(await result(), [{ name: "Barbara L.", balance: 4321 }]));
-    assert.ok(Number(await read()) < three);
+    await eventually(async () => assert.ok(Number(await read()) < three));
     await mutate("addCustomer", { name: MARKUP, credit: 9000 });
     await eventually(async () => assert.deepEqual(await result(), [{ name: MARKUP, balance: 9000 }]));
     await field(page, "n").fill("0");
@@ -330,11 +330,15 @@ test("flower dev", async (t) => {
     await expectText(calls(page, "announce"), /mutation\s+announce\s+ok.*warn: <img src=x/s);
     await expectText(calls(page, "fault:no-credit"), /placeOrder.*<img src=x.* has no credit/s);
     assert.equal(await page.locator("main :is(img, pre b)").count(), 0);
-    await mutate("setCredit", { customer: ada, credit: 6001 });
-    await calls(page, "setCredit").first().waitFor();
+    // A node keeps a successful call only if the page has polled within the last seconds.
+    await eventually(async () => {
+      await mutate("setCredit", { customer: ada, credit: 6001 });
+      await calls(page, "setCredit").first().waitFor({ timeout: 2_000 });
+    });
     await screenshot(page, "logs");
 
     await field(page, "Only failures").check();
+    await counts(calls(page, "announce"), 0);
     await calls(page, "fault:no-credit").waitFor();
     assert.equal(await calls(page, "announce").count(), 0);
     await visit(page, "Functions", "announce");
@@ -463,7 +467,7 @@ test("two groups", async (t) => {
     assert.equal(await calls(page, "from the default").count(), 0);
     await filterLogs(page, "Only this partition", "");
     await expectText(calls(page, "from the default"), /g0-\d/);
-    assert.equal(await calls(page, "from a tenant").count(), 1);
+    await counts(calls(page, "from a tenant"), 1);
   });
 
   await t.test("each group takes a snapshot and passes a drill", async () => {
@@ -501,7 +505,7 @@ test("a node with tokens", async (t) => {
   for (const name of ["client", "admin", "peer"]) writeFileSync(join(auth, name), secret(name), { mode: 0o600 });
   const [address, adminUrl] = [`127.0.0.1:${port + 1}`, `http://127.0.0.1:${port + 2}`];
   const flags = [`--client-port=${port}`, `--peer-port=${port + 1}`, `--admin-port=${port + 2}`, `--advertise=${address}`];
-  const env = { FLOWER_STOP_GRACE_MS: "0", FLOWER_LIMIT_WALL_MS: "10000", FLOWER_MEMORY_LIMIT_BYTES: String(512 << 20) };
+  const env = { FLOWER_STOP_GRACE_MS: "0", FLOWER_LIMIT_WALL_MS: "60000", FLOWER_MEMORY_LIMIT_BYTES: String(512 << 20) };
   const node = startFlower(["serve", "--listen=127.0.0.1", "--data", join(scratch, "data"), "--auth-dir", auth, ...flags], { env });
   node.child.stdout.resume();
   t.after(node.stop);

@@ -9,7 +9,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { reservePorts } from "../../../node/tests/ports.mjs";
 
 /** How long to wait for something that must happen. Only a failing test takes this long. */
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 120_000;
 
 /** Loads a package from node/tests/npm. */
 export const requireTool = createRequire(join(process.env.TOOLS, "package.json"));
@@ -50,7 +50,7 @@ export async function startDev(app, { cwd, env, replicas = 1, groups = 1 } = {})
   const port = await reservePorts();
   const args = ["dev", app, "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
   // On a loaded machine, a call can exceed the default time limit.
-  const { child, exited, stop, log } = startFlower(args, { cwd, env: { FLOWER_LIMIT_WALL_MS: "10000", ...env } });
+  const { child, exited, stop, log } = startFlower(args, { cwd, env: { FLOWER_LIMIT_WALL_MS: "60000", ...env } });
   const events = [];
   const deployed = new Promise((resolve) => {
     createInterface(child.stdout).on("line", (line) => {

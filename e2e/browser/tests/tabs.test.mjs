@@ -30,7 +30,7 @@ test("tabs", async (t) => {
     await tabs.at(-1).goto(`http://127.0.0.1:${site.address().port}/`);
   }
   const allShow = (count) => eventually(async () => assert.deepEqual(await Promise.all(tabs.map((tab) => tab.title())), tabs.map(() => count)));
-  const bump = (tab) => tab.evaluate(() => db.mutate("bump", { key: "a", by: 1 }, { signal: AbortSignal.timeout(60_000) }));
+  const bump = (tab) => tab.evaluate(() => db.mutate("bump", { key: "a", by: 1 }, { signal: AbortSignal.timeout(120_000) }));
 
   await t.test("every tab can write and sees every write", async () => {
     for (const tab of tabs) await bump(tab);

@@ -380,7 +380,7 @@ mod tests {
                 "/",
                 &[],
                 Bytes::from("1"),
-                Duration::from_secs(5),
+                Duration::from_secs(120),
             )
         };
         assert!(matches!(send().await, Err(NoAnswer::Lost { .. })));

@@ -23,7 +23,7 @@ use flower_load::{
     workload::{Clients, MONEY, Workload},
 };
 use rand::{SeedableRng, rngs::StdRng};
-use support::{group::group, quick, until};
+use support::{PATIENCE, group::group, quick, until};
 
 const CLIENTS: u32 = 16;
 const WATCHERS: u32 = 3;
@@ -141,7 +141,7 @@ async fn the_history_of_sixteen_clients_passes_and_a_tampered_one_fails() {
     assert!(ops.iter().any(kept), "a receipt was there");
     lies_are_noticed(&ops, &traces);
     for node in nodes {
-        let stopped = tokio::time::timeout(Duration::from_secs(60), node.running.stop());
+        let stopped = tokio::time::timeout(PATIENCE, node.running.stop());
         stopped.await.expect("it stops").unwrap();
     }
 }

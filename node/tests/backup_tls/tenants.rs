@@ -256,11 +256,14 @@ fn a_lost_group_stays_unavailable_whatever_takes_its_address() {
     registration_fails(&other, "has not joined");
 
     form(&other);
-    let answer = send(&first, "acme/q/count", &none, None);
-    let body = String::from_utf8_lossy(&answer.body);
-    assert!(body.contains("group-unavailable"), "{answer:?}");
-    refused(&["partition", "list"]);
-    refused(&["partition", "create", "acme"]);
+    // Each of these waits for its deadline.
+    std::thread::scope(|threads| {
+        threads.spawn(|| refused(&["partition", "list"]));
+        threads.spawn(|| refused(&["partition", "create", "acme"]));
+        let answer = send(&first, "acme/q/count", &none, None);
+        let body = String::from_utf8_lossy(&answer.body);
+        assert!(body.contains("group-unavailable"), "{answer:?}");
+    });
     refused(&["partition", "create", "new", "--group", "1"]);
     registration_fails(&other, "do not hold that group's data");
     assert_eq!(count(&first, "stays"), 0);

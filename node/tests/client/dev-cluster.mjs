@@ -9,12 +9,15 @@ import { fileURLToPath } from "node:url";
 
 export const [binary, data] = process.argv.slice(2);
 const app = fileURLToPath(new URL("../../../docs/examples/pizza.js", import.meta.url));
-setTimeout(() => assert.fail("the test is stuck"), 240_000).unref();
+setTimeout(() => assert.fail("the test is stuck"), 900_000).unref();
 
+/** Waits for a truthy result. Only a failing test reaches the timeout. */
 export async function until(condition) {
+  const deadline = Date.now() + 120_000;
   for (;;) {
     const value = await condition();
     if (value) return value;
+    assert.ok(Date.now() < deadline, `never: ${condition}`);
     await sleep(20);
   }
 }
@@ -23,7 +26,7 @@ export async function until(condition) {
 export async function dev(port, ...flags) {
   const args = ["--output=json", "dev", app, `--data=${data}`, `--port=${port}`, ...flags];
   // The time limit of a call must not depend on the test machine's load.
-  const child = spawn(binary, args, { stdio: ["ignore", "pipe", "inherit"], env: { FLOWER_LIMIT_WALL_MS: "10000" } });
+  const child = spawn(binary, args, { stdio: ["ignore", "pipe", "inherit"], env: { FLOWER_LIMIT_WALL_MS: "60000" } });
   process.on("exit", () => child.kill());
   const closed = once(child, "close");
   const nodes = {};

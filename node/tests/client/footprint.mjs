@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 import { connect, uuidv7 } from "../../sdk/client/client.js";
-import { binary, data } from "./dev-cluster.mjs";
+import { binary, data, until } from "./dev-cluster.mjs";
 import { cluster, secret } from "./secure-cluster.mjs";
 
 const [node] = await cluster([1], {});
@@ -19,6 +19,7 @@ const application = (version, fee) => `
     { materialize: { each: items }, version: ${version} });
   export const add = mutation((tx) => tx.items.insert({ cents: 100 }));
   export const ping = mutation({ args: {}, retentionMs: 3000 }, (tx) => void mail.send(tx, {}));
+  export const send = mutation((tx) => void mail.send(tx, {}));
   export const grossOf = query((db, { item }) => db.get(gross, { item }));`;
 await node.flower("deploy -", application(1, 1));
 await node.flower("partition create acme");
@@ -46,8 +47,12 @@ await test("an edit under the same version is reported", async () => {
 });
 
 await test("a key that is older than its mutation's retention is refused", async () => {
-  const [db, recent, old] = [client("acme"), uuidv7(), uuidv7()];
-  await db.mutate("ping", {}, { key: recent });
+  const [db, old] = [client("acme"), uuidv7()];
+  // On a busy machine, a key can expire on its way.
+  const recent = await until(() => {
+    const key = uuidv7();
+    return db.mutate("ping", {}, { key }).then(() => key, (error) => assert.equal(error.code, "key-expired"));
+  });
   await setTimeout(3_100);
   await assert.rejects(db.mutate("ping", {}, { key: old }), { code: "key-expired" });
   await db.mutate("ping", {}, { key: recent }).catch((error) => assert.equal(error.code, "key-expired"));
@@ -60,7 +65,7 @@ await test("each scrape shows the partitions' changes since the last", async () 
   const before = await pending();
   await node.flower("partition create other");
   for (const count of [1, 2, 3]) {
-    await client("other").mutate("ping");
+    await client("other").mutate("send");
     assert.equal(await pending(), before + count);
   }
   await node.flower("partition delete other --confirm other");

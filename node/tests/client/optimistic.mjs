@@ -13,7 +13,7 @@ import { watchPages } from "../../sdk/client/pages.js";
 import { start } from "../../sdk/testing.js";
 import { binary, data, until } from "./dev-cluster.mjs";
 
-const env = { FLOWER_LIMIT_WALL_MS: "10000" };
+const env = { FLOWER_LIMIT_WALL_MS: "60000" };
 const app = await start(new URL("todo-app.js", import.meta.url), { binary, env });
 after(app.stop);
 

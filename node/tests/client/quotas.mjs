@@ -34,8 +34,8 @@ assert.deepEqual(both.map(({ reason }) => reason.code), ["storage-quota-exceeded
 await setQuota({ callsPerSecond: 5 });
 let tips = 0;
 await until(async () => {
-  await db.mutate("tip", { shop, cents: 1 });
-  tips++;
+  await Promise.all(Array.from({ length: 8 }, () => db.mutate("tip", { shop, cents: 1 })));
+  tips += 8;
   return statuses.includes(429);
 });
 const totals = await Promise.all(Array.from({ length: 12 }, () => ordered.mutate("tip", { shop, cents: 1 })));

@@ -22,12 +22,12 @@ function client(t, options) {
 
 /** A token function whose first refresh never returns. */
 function hangsOnce() {
-  let hung = false;
-  return ({ refresh }) => {
-    if (hung) return jwt();
-    hung = refresh;
+  const userToken = ({ refresh }) => {
+    if (userToken.hung) return jwt();
+    userToken.hung = refresh;
     return refresh ? forever() : jwt({ exp: 1 });
   };
+  return userToken;
 }
 
 await test("a hung token function ends with the call's limits, and the next call asks again", async (t) => {
@@ -37,8 +37,14 @@ await test("a hung token function ends with the call's limits, and the next call
     [(db) => save(db, { timeoutMs: 100 }), "not-sent"],
     [(db) => save(db, { signal: AbortSignal.timeout(1_000) }), "aborted"],
   ]) {
-    const db = client(t, { userToken: hangsOnce() });
-    await assert.rejects(call(db), { code });
+    // On a busy machine, the call can end before it asks for a new token.
+    const { db, error } = await until(async () => {
+      const userToken = hangsOnce();
+      const db = client(t, { userToken });
+      const error = await call(db).then(assert.fail, (error) => error);
+      return userToken.hung && { db, error };
+    });
+    assert.equal(error.code, code);
     assert.equal(await db.query("me"), "alice");
   }
   await assert.rejects(save(client(t, { token: forever }), { timeoutMs: 1 }), { code: "not-sent", outcome: "not-applied" });

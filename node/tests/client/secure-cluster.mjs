@@ -25,7 +25,7 @@ class Node {
     const { port, group, env } = this;
     const args = `--listen=127.0.0.1 --advertise=${this.address} --group=${group} --join-cluster=${group > 0}
       --client-port=${port} --peer-port=${port + 1} --admin-port=${port + 2} --log=error,openraft=off
-      --limit-wall-ms=10000 --watch-heartbeat-ms=200 --memory-limit-bytes=536870912`.split(/\s+/);
+      --limit-wall-ms=60000 --watch-heartbeat-ms=200 --memory-limit-bytes=536870912`.split(/\s+/);
     this.child = spawn(binary, ["serve", `--data=${data}/${port}`, `--auth-dir=${auth}`, ...args], { env, stdio: "inherit" });
     this.child.unref();
   }

@@ -18,7 +18,7 @@ await once(proxy.listen(0, "127.0.0.1"), "listening");
 const { port } = proxy.address();
 
 const bump = (url, timeoutMs) =>
-  connect(url).mutate("bump", { key: "a" }, { timeoutMs, signal: AbortSignal.timeout(30_000) });
+  connect(url).mutate("bump", { key: "a" }, { timeoutMs, signal: AbortSignal.timeout(120_000) });
 // A failed handshake sends nothing, so the mutation is not in doubt and is not retried forever.
 const rejected = (url, message) => assert.rejects(bump(url, 0), { code: "unreachable", outcome: "not-applied", message });
 

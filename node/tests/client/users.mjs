@@ -216,7 +216,7 @@ await test("a key file is reloaded, and each caller has its own quota", async ()
 
   const key = secret("hmac");
   writeFileSync(file, JSON.stringify({ kty: "oct", k: Buffer.from(key).toString("base64url") }));
-  assert.equal(await code(tenant("shared", { alg: "HS256", key })), undefined);
+  await until(async () => (await code(tenant("shared", { alg: "HS256", key }))) === undefined);
   assert.match(await stream.text(), /unauthenticated/);
 });
 

@@ -1,11 +1,14 @@
 //! Forming a group of processes through the admin API, as the operator does it.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
 use super::{Node, eventually, fence, run};
 use flower_api::{
-    ClusterId, GroupId,
-    admin::{AddLearner, AdminApi, Bootstrap, Deploy, OfMember},
+    ClusterId, GroupId, MemberId,
+    admin::{AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Fence, OfMember},
     report::{Report, Role},
 };
 
@@ -23,7 +26,8 @@ pub fn wait<T>(work: impl Future<Output = T>) -> T {
     runtime.unwrap().block_on(work)
 }
 
-/// Forms a group as the operator does: one member, then learners, then voters.
+/// Forms a group as the operator does: one member, then learners, then voters. The first node
+/// leads it.
 pub fn form(nodes: &[Node], app: &str) {
     let client = nodes[0].admin_client();
     let first = nodes[0].report("the first answers", |r| r.identity.member.is_some());
@@ -36,32 +40,56 @@ pub fn form(nodes: &[Node], app: &str) {
         size: nodes.len() as u32,
     };
     wait(client.bootstrap(&nodes[0].admin(), &bootstrap)).unwrap();
-    for node in &nodes[1..] {
-        join(&nodes[0], node);
+    let all = Vec::from_iter(nodes);
+    for count in 2..=all.len() {
+        add_last(&all[..count]);
     }
-    let lead = leads(&nodes[0]);
+    on_leader(&all, "the group is formed", |node, fence| {
+        wait(client.formed(&node.admin(), &fence))
+    });
+    on_leader(&all, "the application is deployed", |node, fence| {
+        let deploy = Deploy {
+            fence,
+            source: app.into(),
+            managed_by: None,
+        };
+        wait(client.deploy(&node.admin(), &deploy))
+    });
+    let configuration = transfer(&all, &nodes[0]).configuration.unwrap();
     assert_eq!(
-        lead.configuration.as_ref().unwrap().voters,
-        [lead
-            .configuration
-            .as_ref()
-            .unwrap()
-            .members
-            .keys()
-            .copied()
-            .collect::<Vec<_>>()]
+        configuration.voters,
+        [Vec::from_iter(configuration.members.into_keys())]
     );
-    wait(client.formed(&nodes[0].admin(), &fence(&lead))).unwrap();
-    let deploy = Deploy {
-        fence: fence(&lead),
-        source: app.into(),
-        managed_by: None,
-    };
-    assert!(
-        wait(client.deploy(&nodes[0].admin(), &deploy))
-            .unwrap()
-            .changed
-    );
+}
+
+fn member(node: &Node) -> MemberId {
+    let report = node.report("it answers", |r| r.identity.member.is_some());
+    report.identity.member.unwrap()
+}
+
+/// Makes an admin call on whichever node leads, until it succeeds. A busy machine can cause an
+/// election at any time.
+fn on_leader<T>(nodes: &[&Node], what: &str, call: impl Fn(&Node, Fence) -> Result<T, AdminError>) {
+    eventually(what, || {
+        let (node, report) = nodes.iter().find_map(|node| {
+            let report = node.report("it answers", |_| true);
+            (report.role == Role::Leader).then_some((node, report))
+        })?;
+        let result = call(node, fence(&report));
+        result
+            .inspect_err(|error| eprintln!("{what}: {error}"))
+            .ok()
+    });
+}
+
+/// Makes `to` the leader of `nodes`, and returns its report.
+pub fn transfer(nodes: &[&Node], to: &Node) -> Report {
+    let member = member(to);
+    on_leader(nodes, "the leadership moves", |node, fence| {
+        let call = OfMember { fence, member };
+        wait(node.admin_client().transfer(&node.admin(), &call))
+    });
+    leads(to)
 }
 
 /// Waits until the node leads with a committed configuration, and returns its report.
@@ -89,29 +117,31 @@ pub fn leader(nodes: &[Node], running: &[usize]) -> usize {
 
 /// Adds a node as a voter to the group of `leader`.
 pub fn join(leader: &Node, node: &Node) {
-    let client = leader.admin_client();
-    let own = node.report("it answers", |r| r.identity.member.is_some());
-    let member = own.identity.member.unwrap();
-    let call = AddLearner {
-        fence: fence(&leads(leader)),
-        member,
-        address: node.peer(),
-    };
-    wait(client.add_learner(&leader.admin(), &call)).unwrap();
-    eventually("it is promoted", || {
-        let call = OfMember {
-            fence: fence(&leads(leader)),
+    add_last(&[leader, node]);
+}
+
+/// Adds the last node as a voter to the group of the others.
+fn add_last(nodes: &[&Node]) {
+    let new = nodes[nodes.len() - 1];
+    let (client, member) = (nodes[0].admin_client(), member(new));
+    on_leader(nodes, "it is added", |node, fence| {
+        let call = AddLearner {
+            fence,
             member,
+            address: new.peer(),
         };
-        wait(client.promote(&leader.admin(), &call)).ok()
+        wait(client.add_learner(&node.admin(), &call))
+    });
+    on_leader(nodes, "it is promoted", |node, fence| {
+        wait(client.promote(&node.admin(), &OfMember { fence, member }))
     });
 }
 
-/// Calls a mutation until `done` is set. Each call is retried under its key until its outcome is
-/// known, so that it counts once. Returns the number of acknowledged calls.
+/// Calls a mutation at least once, and until `done` is set. Each call is retried under its key
+/// until its outcome is known, so that it counts once. Returns the number of acknowledged calls.
 pub fn write_until(url: &str, name: &str, args: &str, done: &AtomicBool) -> u64 {
     let mut acknowledged = 0;
-    while !done.load(Ordering::Relaxed) {
+    while acknowledged == 0 || !done.load(Ordering::Relaxed) {
         let key = uuid::Uuid::now_v7().to_string();
         eventually("the call's outcome is known", || {
             let (code, _, told) = run(&["call", name, args, "--url", url, "--key", &key]);
@@ -119,6 +149,8 @@ pub fn write_until(url: &str, name: &str, args: &str, done: &AtomicBool) -> u64 
             (code == 0).then_some(())
         });
         acknowledged += 1;
+        // Leaves CPU time for the nodes.
+        std::thread::sleep(Duration::from_millis(50));
     }
     acknowledged
 }

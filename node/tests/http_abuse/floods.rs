@@ -11,7 +11,7 @@ use tokio::{
 };
 
 use super::{
-    APP, Growth, LONG, Latencies, descriptors, ran_in_own_process, serves,
+    APP, Growth, Latencies, PATIENCE, descriptors, ran_in_own_process, serves,
     support::{TestNode, quick, until},
 };
 
@@ -99,7 +99,7 @@ async fn flood(at: SocketAddr, stream: impl Fn(u32) -> Vec<u8>) -> Option<u32> {
     let (mut read, mut write) = connect(at).await.into_split();
     let reading = tokio::spawn(async move {
         let mut said = Vec::new();
-        let ended = tokio::time::timeout(LONG, read.read_to_end(&mut said)).await;
+        let ended = tokio::time::timeout(PATIENCE, read.read_to_end(&mut said)).await;
         assert!(ended.is_ok(), "a flood of streams is still served");
         said
     });
@@ -161,7 +161,7 @@ async fn open_streams_do_not_block_other_clients() {
     }
     let settings = ServeSettings {
         // Nothing times out during this test.
-        deadline: 10 * LONG,
+        deadline: 10 * PATIENCE,
         ..quick()
     };
     let node = TestNode::serving(APP, settings).await;
@@ -183,7 +183,7 @@ async fn open_streams_do_not_block_other_clients() {
         open.push(stream);
     }
     for _ in 0..20 {
-        let served = tokio::time::timeout(LONG, serves(&node)).await;
+        let served = tokio::time::timeout(PATIENCE, serves(&node)).await;
         assert!(served.is_ok(), "others wait for bodies that do not come");
     }
     growth.must_be_bounded();
@@ -226,7 +226,7 @@ async fn a_client_that_leaves_many_responses_unread_is_disconnected() {
             () = asks => {}
         }
     };
-    let closed = tokio::time::timeout(LONG, closed).await;
+    let closed = tokio::time::timeout(PATIENCE, closed).await;
     assert!(closed.is_ok(), "answers that nobody reads are kept");
     serves(&node).await;
     growth.must_be_bounded();

@@ -1,28 +1,29 @@
 //! Callers that disconnect after sending their arguments. Their calls stay queued, and count
 //! against the memory limit for arguments until they finish.
 
-use std::{net::SocketAddr, sync::mpsc, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use flower_engine::Limits;
 use flower_server::{config::ServeSettings, workers::Purpose};
 use http::StatusCode;
-use tokio::{io::AsyncWriteExt, net::TcpStream, sync::oneshot};
+use tokio::{io::AsyncWriteExt, net::TcpStream};
 
 use super::{
-    APP, Growth, LONG, descriptors, ran_in_own_process, say_on, serves,
+    APP, Growth, PATIENCE, descriptors, ran_in_own_process, say, serves,
     support::{TestNode, quick, until},
 };
+use crate::worker_gate::WorkerGate;
 
 /// Number of calls with maximum-size arguments that are admitted at once.
 const CALLS: usize = 48;
 /// Maximum size of arguments, in bytes.
 const LARGE: usize = 1 << 20;
 
-/// A node whose workers for `purpose` are blocked until the sender is dropped.
-async fn busy(purpose: Purpose) -> (TestNode, mpsc::Sender<()>) {
+/// A node whose workers for `purpose` are blocked until the gate is dropped.
+async fn busy(purpose: Purpose) -> (TestNode, WorkerGate) {
     let settings = ServeSettings {
         // Nothing times out during a test.
-        deadline: 10 * LONG,
+        deadline: 10 * PATIENCE,
         limits: Limits {
             wall_ms: 600_000,
             ..Limits::default()
@@ -31,19 +32,8 @@ async fn busy(purpose: Purpose) -> (TestNode, mpsc::Sender<()>) {
     };
     let node = TestNode::serving(APP, settings).await;
     serves(&node).await;
-    let (release, released) = mpsc::channel::<()>();
-    let (begin, begun) = oneshot::channel();
-    let workers = node.running.service().unwrap().workers.clone();
-    let end = node.env.clock.mono() + 10 * LONG;
-    tokio::spawn(async move {
-        let held = workers.run(purpose, None, end, move |_, _| {
-            begin.send(()).unwrap();
-            let _ = released.recv();
-        });
-        held.await.unwrap();
-    });
-    begun.await.unwrap();
-    (node, release)
+    let gate = WorkerGate::close(&node, purpose).await;
+    (node, gate)
 }
 
 fn head(function: &str, number: usize) -> String {
@@ -70,7 +60,7 @@ async fn call(at: SocketAddr, function: &str) -> Vec<TcpStream> {
 async fn is_room(at: SocketAddr, function: &str) -> bool {
     let head = head(function, CALLS);
     let request = format!("{head}flower-deadline-ms: 500\r\nconnection: close\r\n\r\n");
-    let said = say_on(at, request.as_bytes(), false).await;
+    let said = say(at, request.as_bytes()).await;
     let said = String::from_utf8_lossy(&said);
     match said.get(..12) {
         Some("HTTP/1.1 429") => false,
@@ -80,12 +70,7 @@ async fn is_room(at: SocketAddr, function: &str) -> bool {
 }
 
 /// Disconnects all callers, and checks that their memory is released only once the workers resume.
-async fn leave(
-    node: &TestNode,
-    function: &str,
-    callers: Vec<TcpStream>,
-    release: mpsc::Sender<()>,
-) {
+async fn leave(node: &TestNode, function: &str, callers: Vec<TcpStream>, gate: WorkerGate) {
     let at = node.http.calls;
     let open = descriptors();
     drop(callers);
@@ -94,7 +79,7 @@ async fn leave(
     })
     .await;
     assert!(!is_room(at, function).await, "more is let in meanwhile");
-    drop(release);
+    drop(gate);
     until("there is room again", async || is_room(at, function).await).await;
     serves(node).await;
 }
@@ -106,7 +91,7 @@ async fn bodies_in_tiny_chunks_use_no_extra_memory() {
         return;
     }
     let settings = ServeSettings {
-        deadline: 10 * LONG,
+        deadline: 10 * PATIENCE,
         ..quick()
     };
     let node = TestNode::serving(APP, settings).await;
@@ -136,7 +121,7 @@ async fn abandoned_mutations_keep_their_memory_permits() {
     if ran_in_own_process() {
         return;
     }
-    let (node, release) = busy(Purpose::Mutation).await;
+    let (node, gate) = busy(Purpose::Mutation).await;
     let callers = call(node.http.calls, "m/add").await;
     until("all are under way", async || {
         for number in 0..CALLS {
@@ -148,7 +133,7 @@ async fn abandoned_mutations_keep_their_memory_permits() {
         true
     })
     .await;
-    leave(&node, "m/add", callers, release).await;
+    leave(&node, "m/add", callers, gate).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -156,9 +141,9 @@ async fn abandoned_queries_keep_their_memory_permits() {
     if ran_in_own_process() {
         return;
     }
-    let (node, release) = busy(Purpose::Query).await;
+    let (node, gate) = busy(Purpose::Query).await;
     let callers = call(node.http.calls, "q/long").await;
     let workers = &node.running.service().unwrap().workers;
     until("all wait for a worker", async || workers.waiting() == CALLS).await;
-    leave(&node, "q/long", callers, release).await;
+    leave(&node, "q/long", callers, gate).await;
 }

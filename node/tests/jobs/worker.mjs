@@ -6,7 +6,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { connect } from "../../sdk/client/client.js";
 
 const [url, adminUrl] = process.argv.slice(2);
-setTimeout(() => assert.fail("the test is stuck"), 60_000).unref();
+setTimeout(() => assert.fail("the test is stuck"), 300_000).unref();
 const calls = [];
 const count = (method) => calls.filter((path) => path.endsWith(`mail.${method}`)).length;
 const db = connect(url, {

@@ -24,13 +24,14 @@ pub struct Cluster {
 
 impl Cluster {
     pub fn start(groups: usize) -> Self {
+        Self::start_with(groups, &[])
+    }
+
+    pub fn start_with(groups: usize, flags: &[&str]) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let start = |group: usize| {
-            let node = Node::start(
-                dir.path(),
-                &format!("g{group}"),
-                &["--group", &group.to_string(), "--join-cluster", "true"],
-            );
+            let own = ["--group", &group.to_string(), "--join-cluster", "true"];
+            let node = Node::start(dir.path(), &format!("g{group}"), &[&own, flags].concat());
             let member = node.report("it starts", |_| true).identity.member;
             let call = json!({"fence": {}, "cluster": "test", "group": group, "member": member, "address": node.peer(), "size": 1});
             wait(

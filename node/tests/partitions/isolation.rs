@@ -19,7 +19,8 @@ export const spinMutation = mutation(() => { for (;;); });
 ";
 
 fn start() -> Cluster {
-    let cluster = Cluster::start(1);
+    // Gas ends a slow call long before the calls behind it time out.
+    let cluster = Cluster::start_with(1, &["--limit-gas", "4000"]);
     cluster.deploy(&format!("{APP}{MORE}")).unwrap();
     for name in ["acme", "globex"] {
         cluster.nodes[0].ok(&format!("partition create {name}"));
@@ -43,32 +44,39 @@ fn a_memo_at_module_level_stays_in_its_partition() {
 }
 
 #[test]
-fn light_calls_and_watches_overtake_a_neighbours_slow_calls() {
+fn light_calls_and_watches_overtake_a_neighbours_slow_queries() {
+    light_calls_overtake("q/spinQuery");
+}
+
+#[test]
+fn light_calls_and_watches_overtake_a_neighbours_slow_mutations() {
+    light_calls_overtake("m/spinMutation");
+}
+
+fn light_calls_overtake(route: &str) {
     const SLOW_CALLS: usize = 100;
-    for route in ["q/spinQuery", "m/spinMutation"] {
-        let (cluster, ended) = (start(), AtomicUsize::new(0));
-        let (node, watch) = (&cluster.nodes[0], cluster.watch(0, "globex"));
-        watch.until(0);
-        std::thread::scope(|scope| {
-            for n in 0..SLOW_CALLS {
-                let (_, mut call) =
-                    node.http(&format!("POST /v1/p/acme/{route}"), &json!({ "n": n }), "");
-                let ended = &ended;
-                scope.spawn(move || {
-                    drop(std::io::copy(&mut call, &mut std::io::sink()));
-                    ended.fetch_add(1, SeqCst);
-                });
-            }
-            eventually("a slow call ends", || {
-                (ended.load(SeqCst) > 0).then_some(())
+    let (cluster, ended) = (start(), AtomicUsize::new(0));
+    let (node, watch) = (&cluster.nodes[0], cluster.watch(0, "globex"));
+    watch.until(0);
+    std::thread::scope(|scope| {
+        for n in 0..SLOW_CALLS {
+            let (_, mut call) =
+                node.http(&format!("POST /v1/p/acme/{route}"), &json!({ "n": n }), "");
+            let ended = &ended;
+            scope.spawn(move || {
+                drop(std::io::copy(&mut call, &mut std::io::sink()));
+                ended.fetch_add(1, SeqCst);
             });
-            assert_eq!(node.call("globex", "add", json!({"n": 1})), 1);
-            assert_eq!(node.ok("query count --partition globex")["result"], 1);
-            watch.until(1);
-            // In arrival order, they would have waited until the slow calls ended or timed out.
-            let overtaken = SLOW_CALLS - ended.load(SeqCst);
-            node.signal(libc::SIGKILL);
-            assert!(overtaken > SLOW_CALLS / 2, "{route}: {overtaken}");
+        }
+        eventually("a slow call ends", || {
+            (ended.load(SeqCst) > 0).then_some(())
         });
-    }
+        assert_eq!(node.call("globex", "add", json!({"n": 1})), 1);
+        assert_eq!(node.ok("query count --partition globex")["result"], 1);
+        watch.until(1);
+        // In arrival order, they would have waited until the slow calls ended or timed out.
+        let overtaken = SLOW_CALLS - ended.load(SeqCst);
+        node.signal(libc::SIGKILL);
+        assert!(overtaken > SLOW_CALLS / 2, "{route}: {overtaken}");
+    });
 }

@@ -375,7 +375,11 @@ fn a_quota_survives_a_failover_and_a_snapshot() {
         node.open_watch("a", "watch-quota-exceeded");
         watch
     }));
-    assert!(nodes.iter().all(|node| node.usage("a")["watches"] == 3));
+    for node in &nodes {
+        eventually("every member is counted", || {
+            (node.usage("a")["watches"] == 3).then_some(())
+        });
+    }
     drop(watches);
 
     nodes[old].kill();

@@ -1,4 +1,4 @@
-// The application of actions.mjs. SERVICE is the URL of the test's mock.
+// The application of the action tests. SERVICE is the URL of the test's mock.
 import { action, endpoint, fault, mutation, query, secret, t, table, variable } from "@flower/sdk";
 
 const service = variable("SERVICE");

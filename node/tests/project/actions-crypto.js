@@ -1,4 +1,4 @@
-// Signing and verifying, for actions.mjs to run both in an action and in Node.js.
+// Signing and verifying, for actions-packages.mjs to run both in an action and in Node.js.
 
 const MESSAGE = new TextEncoder().encode("a méssage");
 const each = (cases, run) => Promise.all(cases.map(run));

@@ -1,4 +1,4 @@
-// Nodes and a mock service for actions.mjs, all on loopback.
+// Nodes and a mock service for the tests of actions, all on loopback.
 
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -12,10 +12,13 @@ import { until } from "../client/dev-cluster.mjs";
 import { reservePorts } from "../ports.mjs";
 import { project } from "./project.mjs";
 
-// The time limit of a call must not depend on the test machine's load.
-const ENV = { ...process.env, FLOWER_LIMIT_WALL_MS: "10000" };
-
 export const source = (file) => readFileSync(new URL(file, import.meta.url), "utf8");
+
+/** Every encoded form of the key contains its middle part. */
+export const [KEY, KEY_MIDDLE] = ['a "hunter2hunter2" &/', "hunter2hunter2"];
+export const dotenv = (service, key = KEY) => `SERVICE=${service.url}\nAPI_KEY='${key}'\n`;
+export const bodies = (requests) => requests.map(({ body }) => JSON.parse(body));
+export const isDone = (db, tag) => until(async () => (await db.query("job", { tag })) === null);
 
 /** A server that records the requests for each path, and passes them to that path's route. */
 export async function mockService(t) {
@@ -39,7 +42,7 @@ export async function mockService(t) {
 
 /** Starts `flower`, and stops it after the test. `output` has everything that it has printed. */
 function launch(t, args, env) {
-  const child = spawn("flower", args, { env: { ...ENV, ...env }, stdio: ["ignore", "pipe", "pipe"] });
+  const child = spawn("flower", args, { env: { ...process.env, ...env }, stdio: ["ignore", "pipe", "pipe"] });
   const [closed, running] = [once(child, "close"), { child, output: "" }];
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (chunk) => (running.output += chunk));
   process.on("exit", () => child.kill());

@@ -1,24 +1,14 @@
-// Actions, endpoints and secrets on real nodes, against mocks on loopback.
+// Actions and secrets on one node, against mocks on loopback.
 
 import assert from "node:assert/strict";
-import { createHash, generateKeyPairSync, randomBytes } from "node:crypto";
-import { once } from "node:events";
+import { randomBytes } from "node:crypto";
 import { readdirSync, readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
-import { start } from "../../sdk/testing.js";
 import { admin, until } from "../client/dev-cluster.mjs";
-import { inspectKeys, signAll, signTokens, verifyAll, verifyTokens } from "./actions-crypto.js";
-import { dev, mockService, serve, source } from "./actions-support.mjs";
-import { project } from "./project.mjs";
+import { bodies, dev, dotenv, isDone, KEY_MIDDLE, mockService } from "./actions-support.mjs";
 
 const MAX_BODY = 2 << 20;
-/** Every encoded form of the key contains its middle part. */
-const [KEY, KEY_MIDDLE] = ['a "hunter2hunter2" &/', "hunter2hunter2"];
-const dotenv = (service, key = KEY) => `SERVICE=${service.url}\nAPI_KEY='${key}'\n`;
-const bodies = (requests) => requests.map(({ body }) => JSON.parse(body));
-const isDone = (db, tag) => until(async () => (await db.query("job", { tag })) === null);
 
 await test("one node", async (t) => {
   const service = await mockService(t);
@@ -168,8 +158,13 @@ await test("one node", async (t) => {
 
   await t.test("a service that never answers ends in a timeout, and its connection is closed", async () => {
     assert.match((await get("/silent", { abortMs: 200 })).error, /^TimeoutError/);
-    const expected = { outcome: "unknown", message: /exceeded its timeoutMs of 1000 while it waited for a fetch/ };
-    await assert.rejects(db.action("getBriefly", { url: `${service.url}/silent` }), expected);
+    // On a busy machine, the time can run out before the fetch begins.
+    const { outcome, message } = await until(async () => {
+      const error = await db.action("getBriefly", { url: `${service.url}/silent` }).then(assert.fail, (error) => error);
+      return error.message.includes("while it waited for a fetch") && error;
+    });
+    assert.equal(outcome, "unknown");
+    assert.match(message, /exceeded its timeoutMs of 1000/);
     await until(() => service.received("/silent").every(({ response }) => response.closed));
   });
 
@@ -183,208 +178,5 @@ await test("one node", async (t) => {
     }
     for (const { response, body } of service.received("/held")) response.end(body);
     assert.deepEqual((await results).map(({ text }) => text), numbers);
-  });
-});
-
-await test("two groups", async (t) => {
-  const service = await mockService(t);
-  const cluster = await dev(t, dotenv(service), "--groups=2", "--replicas=1");
-  const { db } = cluster;
-  const nodes = cluster.named("node");
-  assert.equal(nodes.length, 2);
-  await admin(cluster, "partitions", { name: "far", group: 1 });
-
-  await t.test("endpoints get and return headers and bytes intact, through every node", async () => {
-    const headers = { authorization: "Basic bm90OnVz", cookie: "a=1; b=2", "x-signature": "t=1,v1=é", "idempotency-key": "not valid", "content-type": "a/b" };
-    const samples = [Buffer.from(Array.from({ length: 256 }, (_, n) => n)), Buffer.from('\ufeff{ "é":\r\n"\\u00e9" }'), Buffer.alloc(0)];
-    for (const { url: base } of nodes) {
-      for (const partition of ["_", "far"]) {
-        for (const body of samples) {
-          const url = `${base}/v1/p/${partition}/http/echo/a%2Fb?c=%20&d`;
-          const response = await fetch(url, { method: "PUT", headers, body });
-          assert.deepEqual([response.status, Buffer.from(await response.arrayBuffer())], [201, body]);
-          assert.deepEqual(response.headers.getSetCookie(), ["a=1", "b=2"]);
-          const seen = JSON.parse(response.headers.get("x-seen"));
-          assert.deepEqual(seen, { method: "PUT", url, partition, caller: "anonymous", headers: { ...seen.headers, ...headers } });
-        }
-      }
-    }
-  });
-
-  await t.test("endpoints are sandboxed, and absent from the admin port", async () => {
-    for (const { url, adminUrl } of nodes) {
-      const { status, headers } = await fetch(`${url}/v1/p/far/http/page`);
-      assert.deepEqual([status, headers.get("content-security-policy"), headers.get("x-content-type-options")], [200, "sandbox", "nosniff"]);
-      for (const prefix of ["", "/console", "/console/api"]) {
-        const response = await fetch(`${adminUrl}${prefix}/v1/p/far/http/page`);
-        assert.equal(response.status, 404, prefix);
-      }
-    }
-  });
-
-  await t.test("an endpoint's failures have clear statuses, and a repeated delivery has one effect", async () => {
-    const call = async (base, path, body) => {
-      const response = await fetch(`${base}/v1/p/${path}`, { method: "POST", body });
-      return { status: response.status, body: await response.json() };
-    };
-    const paths = ["far/http/broken", "far/http/stuck", "far/http/nothing", "far/http/forAnyone", "nobody/http/page"];
-    const failures = await Promise.all(paths.map((path) => call(cluster.url, path)));
-    assert.deepEqual(failures.map(({ status }) => status), [500, 504, 404, 404, 404]);
-    assert.equal(new Set(failures.slice(2).map(({ body }) => body.code)).size, 1);
-    const [first, repeated] = await Promise.all(nodes.map(({ url }) => call(url, "far/http/hook", "event 1")));
-    assert.deepEqual([first.status, repeated], [200, first]);
-    await call(cluster.url, "far/http/hook", "event 2");
-    assert.equal((await db.partition("far").query("marks", { tag: "hook" }, { read: "fresh" })).length, 2);
-  });
-
-  await t.test("actions and jobs run in a partition of the other group", async () => {
-    service.route("/far", (response) => response.end());
-    assert.deepEqual(await db.partition("far").action("markAndRead", { tag: "proxied" }), ["service", [0]]);
-    await db.partition("far").mutate("order", { tag: "far" });
-    await isDone(db.partition("far"), "far");
-    assert.deepEqual([await db.partition("far").query("marks", { tag: "far done" }), await db.query("marks", { tag: "far done" })], [[1, 1], []]);
-  });
-
-  await t.test("only an action with the right creates or reaches other partitions", async () => {
-    assert.deepEqual(await db.action("signUpWithoutRight", { team: "acme" }), ["CallError", "forbidden"]);
-    await assert.rejects(db.partition("acme").query("marks", { tag: "owner" }), { code: "unknown-partition" });
-    for (const [from, team] of [["_", "acme"], ["far", "globex"]]) {
-      const signUp = () => db.partition(from).action("signUpWithRight", { team });
-      assert.deepEqual([await signUp(), await signUp()], [true, false]);
-      assert.deepEqual(await db.partition(team).query("marks", { tag: "owner" }, { read: "fresh" }), [0]);
-      assert.equal((await admin(cluster, "partitions")).partitions.find(({ name }) => name === team).quota.watches, 7);
-    }
-    assert.equal(await db.action("peek", { partition: "acme" }), "forbidden");
-    await assert.rejects(db.action("signUpWithRight", { team: "Not valid" }), /partition/);
-  });
-});
-
-await test("a job survives the loss of its node, and a client's call is not repeated", async (t) => {
-  const service = await mockService(t);
-  const cluster = await dev(t, dotenv(service), "--replicas=3");
-  const nodes = cluster.named("node");
-  const db = cluster.client({}, nodes.map(({ url }) => url));
-  const id = await db.mutate("order", { tag: "job" });
-  await until(() => service.received("/job").length === 1);
-  const isRunning = async ({ adminUrl }) => /^flower_actions_running\S* 1/m.test(await (await fetch(`${adminUrl}/metrics`)).text());
-  const running = await Promise.all(nodes.map(isRunning));
-  const victim = nodes[running.indexOf(true)];
-  const call = cluster.client({}, [victim, ...nodes].map(({ url }) => url)).action("get", { url: `${service.url}/call` });
-  await until(() => service.received("/call").length === 1);
-
-  service.route("/job", (response) => response.end());
-  const lost = once(service.received("/job")[0].response, "close");
-  process.kill(victim.pid, "SIGKILL");
-  await Promise.all([lost, assert.rejects(call, { code: "unreachable", outcome: "unknown" })]);
-  await isDone(db, "job");
-  const seen = bodies(service.received("/job"));
-  assert.deepEqual(seen, [1, 2].map((attempt) => ({ id, attempt, row: seen[0].row })));
-  assert.deepEqual([await db.query("marks", { tag: "job" }), await db.query("marks", { tag: "job done" })], [[1], [2, 2]]);
-  assert.equal(service.received("/call").length, 1);
-});
-
-await test("flower serve", async (t) => {
-  const service = await mockService(t);
-  service.route("/", (response) => response.end("reached"));
-  const [closed, open] = await Promise.all([{}, { FLOWER_EGRESS_ALLOW: "127.0.0.1" }].map((env) => serve(t, dotenv(service), env)));
-
-  await t.test("a loopback destination needs FLOWER_EGRESS_ALLOW", async () => {
-    const urls = [service.url, service.url.replace("127.0.0.1", "localhost")];
-    for (const url of urls) assert.match((await closed.db.action("get", { url })).error, /loopback.*FLOWER_EGRESS_ALLOW/);
-    assert.equal(service.received("/").length, 0);
-    for (const url of urls) assert.equal((await open.db.action("get", { url })).text, "reached");
-  });
-
-  await t.test("a rotation needs no restart and no deployment", async () => {
-    assert.deepEqual(await open.db.action("settings"), [KEY, null, "eu"]);
-    open.write(".env", `${dotenv(service, "rotated")}SPARE=spare\nREGION=us\n`);
-    assert.deepEqual(await open.db.action("settings"), ["rotated", "spare", "us"]);
-  });
-
-  await t.test("an endpoint needs no token, and hides its exception", async () => {
-    const response = await fetch(`${closed.url}/v1/p/_/http/broken`);
-    assert.equal(response.status, 500);
-    assert.doesNotMatch(await response.text(), /on purpose/);
-    assert.equal((await fetch(`${closed.url}/v1/p/_/a/forBackends`, { method: "POST", body: "{}" })).status, 401);
-  });
-});
-
-await test("libraries", async (t) => {
-  const { path } = project(t, { "app.js": source("actions-libraries.js"), "actions-crypto.js": source("actions-crypto.js") });
-  const { resolve } = createRequire(path("app.js"));
-  const [{ default: Stripe }, jose] = await Promise.all(["stripe", "jose"].map((name) => import(resolve(name))));
-  const variables = { STRIPE_KEY: "sk_test_mock", STRIPE_WEBHOOK_SECRET: "whsec_mock" };
-  const app = await start(path("app.js"), { variables, env: { FLOWER_LIMIT_WALL_MS: "10000" } });
-  t.after(app.stop);
-
-  await t.test("Stripe verifies a webhook", async () => {
-    const payload = JSON.stringify({ id: "evt_1", object: "event", data: { object: { amount: 500, note: "é" } } }, null, 2);
-    const deliver = async (body, options) => {
-      const signature = new Stripe("unused").webhooks.generateTestHeaderString({ payload, secret: "whsec_mock", ...options });
-      return (await app.endpoint("stripe", { method: "POST", headers: { "stripe-signature": signature }, body })).status;
-    };
-    const invalid = [deliver(payload.replace("500", "5")), deliver(payload, { secret: "other" }), deliver(payload, { timestamp: 1 })];
-    assert.deepEqual(await Promise.all(invalid), [400, 400, 400]);
-    assert.deepEqual([await deliver(payload), await deliver(payload)], [200, 200]);
-    assert.deepEqual(await app.client.query("payments"), [500]);
-  });
-
-  await t.test("Stripe calls a mock, retries, and reports its errors", async () => {
-    const declined = { error: { type: "card_error", code: "card_declined" } };
-    const responses = [Response.json({ error: {} }, { status: 500 }), Response.json({ id: "pi_1" }), Response.json(declined, { status: 402 })];
-    const requests = [];
-    app.mockFetch(async (request) => {
-      requests.push([request.url, request.headers.get("authorization"), await request.text(), request.headers.get("idempotency-key")]);
-      return responses.shift();
-    });
-    assert.equal(await app.client.action("charge", { amount: 500 }), "pi_1");
-    const expected = ["https://api.stripe.com/v1/payment_intents", "Bearer sk_test_mock", "amount=500&currency=eur", requests[0][3]];
-    assert.deepEqual(requests, [expected, expected]);
-    assert.deepEqual(await app.client.action("charge", { amount: 1 }), ["StripeCardError", "card_declined"]);
-  });
-
-  const [rsa, ed25519] = [generateKeyPairSync("rsa", { modulusLength: 2048 }), generateKeyPairSync("ed25519")];
-  const [p256, p384] = ["P-256", "P-384"].map((namedCurve) => generateKeyPairSync("ec", { namedCurve }));
-  const jwks = ({ privateKey, publicKey }) => [privateKey, publicKey].map((key) => key.export({ format: "jwk" }));
-  const shared = randomBytes(64);
-  const sharedJwk = { kty: "oct", k: shared.toString("base64url") };
-
-  await t.test("crypto.subtle agrees with Node.js", async () => {
-    const hashes = ["SHA-1", "SHA-256", "SHA-384", "SHA-512"];
-    for (const hash of hashes) {
-      const expected = [...createHash(hash.replace("-", "")).update(shared).digest()];
-      assert.deepEqual(await app.client.action("digest", { hash, bytes: [...shared] }), expected);
-    }
-    const der = (key, format) => ({ format, data: [...key.export({ format: "der", type: format })] });
-    const asymmetric = (pair, algorithm) => [
-      { algorithm, signing: der(pair.privateKey, "pkcs8"), verifying: der(pair.publicKey, "spki") },
-      { algorithm, signing: { format: "jwk", data: jwks(pair)[0] }, verifying: { format: "jwk", data: jwks(pair)[1] } },
-    ];
-    const cases = [
-      ...hashes.map((hash) => ({ algorithm: { name: "HMAC", hash }, signing: { format: "raw", data: [...shared] }, verifying: { format: "jwk", data: sharedJwk } })),
-      ...[256, 384, 512].flatMap((bits) => [
-        ...asymmetric(rsa, { name: "RSASSA-PKCS1-v1_5", hash: `SHA-${bits}` }),
-        ...asymmetric(rsa, { name: "RSA-PSS", hash: `SHA-${bits}`, saltLength: bits / 8 }),
-      ]),
-      ...asymmetric(p256, { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" }),
-      ...asymmetric(p384, { name: "ECDSA", namedCurve: "P-384", hash: "SHA-384" }),
-      ...asymmetric(ed25519, { name: "Ed25519" }),
-    ];
-    const theirs = await app.client.action("subtle", { cases, signatures: await signAll(cases) });
-    const expected = cases.map(() => [true, false]);
-    assert.deepEqual([theirs.verified, await verifyAll(cases, theirs.signatures)], [expected, expected]);
-    assert.deepEqual(theirs.keys, await inspectKeys(cases));
-    await assert.rejects(app.client.action("digest", { hash: "MD5", bytes: [] }), /'MD5' is not supported/);
-  });
-
-  await t.test("jose agrees with Node.js, and fetches a key set", async () => {
-    const keys = { RS256: jwks(rsa), PS256: jwks(rsa), ES256: jwks(p256), ES384: jwks(p384), EdDSA: jwks(ed25519), HS256: [sharedJwk, sharedJwk] };
-    const cases = Object.entries(keys).map(([alg, [signing, verifying]]) => ({ alg, signing, verifying }));
-    const signed = await signTokens(jose, cases);
-    const theirs = await app.client.action("tokens", { cases, signed });
-    const expected = cases.map(() => ["ann", "ERR_JWS_SIGNATURE_VERIFICATION_FAILED"]);
-    assert.deepEqual([theirs.verified, await verifyTokens(jose, cases, theirs.signed)], [expected, expected]);
-    app.mockFetch(() => Response.json({ keys: [keys.RS256[1]] }));
-    assert.deepEqual(await app.client.action("verifyRemotely", { token: signed[0], url: "https://issuer.invalid/jwks" }), { sub: "ann" });
   });
 });

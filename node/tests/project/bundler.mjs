@@ -5,29 +5,12 @@ import { existsSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { connect } from "../../sdk/client/client.js";
-import { start } from "../../sdk/testing.js";
 import { reservePorts } from "../ports.mjs";
-import { project } from "./project.mjs";
+import { project, start } from "./project.mjs";
 
 const APP = `import { query } from "@flower/sdk";
 import { value } from "./lib/value";
 export const read = query({ args: {} }, (): number => value() + 1);`;
-
-test("a new project installs, type-checks, passes its test and builds", (t) => {
-  const { run, read, write } = project(t, { "README.md": "mine" }, { packages: false });
-  run("flower init && npm install --prefer-offline --no-audit --no-fund && npm run check && npm run build");
-  assert.match(run("npm test"), /pass 1/);
-  assert.match(run("flower check - < dist/app.js"), /functions: add, finish, list/);
-  write("src/app.ts", "mine");
-  write("vendor/flower/index.js", "old");
-  assert.match(run("flower init", 1), /package.json already exists/);
-  run("flower init --sdk-only");
-  assert.deepEqual([read("README.md"), read("src/app.ts")], ["mine", "mine"]);
-  assert.match(read("vendor/flower/index.js"), /export/);
-  for (const directory of ["vendor/flower", "vendor/flower/client"]) {
-    run(`cd ${directory} && ls ${JSON.parse(read(`${directory}/package.json`)).files.join(" ")}`);
-  }
-});
 
 test("a plain module is used unchanged, without esbuild or Node.js", (t) => {
   const source = `import { query } from '@flower/sdk'; // import "x"\nexport const q = query({}, () => 'import a from "b"');`;
@@ -94,7 +77,7 @@ test("warnings name source files and spare harmless library code", (t) => {
   assert.ok(!existsSync(path("out.js")));
 });
 
-test("flower dev follows every input and recovers from a failed build", { timeout: 120_000 }, async (t) => {
+test("flower dev follows every input and recovers from a failed build", { timeout: 300_000 }, async (t) => {
   const { path, write } = project(t, { "app.ts": APP, "lib/value.ts": "export const value = () => 1;" });
   const port = await reservePorts();
   const dev = spawn("flower", ["dev", path("app.ts"), "--output=json", `--port=${port}`]);

@@ -9,7 +9,7 @@ import { reservePorts } from "../ports.mjs";
 import { project } from "./project.mjs";
 
 /** How long to wait for something that must happen. Only a failing test takes this long. */
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 120_000;
 
 /**
  * Repeats `check` until it does not throw, and returns its result.
@@ -59,8 +59,7 @@ export async function startDev(t, source, { replicas = 1, groups = 1, env } = {}
   const files = project(t, { "app.js": source }, { packages: false });
   const port = await reservePorts();
   const args = ["dev", files.path("app.js"), "--output=json", `--port=${port}`, `--replicas=${replicas}`, `--groups=${groups}`];
-  // On a loaded machine, a call can exceed the default time limit.
-  const dev = launch(t, "flower", args, { env: { FLOWER_LIMIT_WALL_MS: "10000", ...env } });
+  const dev = launch(t, "flower", args, { env });
   const events = (name) => dev.lines.map((line) => JSON.parse(line)).filter(({ event }) => event === name);
   const output = () => [...dev.lines, ...dev.errors].join("\n");
   await eventually(() => assert.ok(dev.child.exitCode !== null || ["deployed", "refused", "failed"].flatMap(events).length > 0, output()));

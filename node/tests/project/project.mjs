@@ -1,12 +1,19 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
+import * as testing from "../../sdk/testing.js";
 
 // The settings of the shell must not reach the commands under test.
 for (const name of Object.keys(process.env)) if (name.startsWith("FLOWER_")) delete process.env[name];
+// On a busy machine, a call can exceed the default time limit.
+const LIMITS = { FLOWER_LIMIT_WALL_MS: "60000" };
+Object.assign(process.env, LIMITS);
+
+/** The SDK's test helper, which does not inherit those settings. */
+export const start = (entry, options) => testing.start(entry, { env: LIMITS, ...options });
 
 const repository = (path) => fileURLToPath(new URL(path, import.meta.url));
 
@@ -17,7 +24,9 @@ export function project(t, files, { packages = true } = {}) {
   const path = (file) => join(parent, "my app", file);
   const write = (file, text) => {
     mkdirSync(dirname(path(file)), { recursive: true });
-    writeFileSync(path(file), text);
+    // In one step, so that a node never reads the file half written.
+    writeFileSync(join(parent, "next"), text);
+    renameSync(join(parent, "next"), path(file));
   };
   for (const [file, text] of Object.entries(files)) write(file, text);
   if (packages) {

@@ -3,8 +3,7 @@ import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { start } from "../../sdk/testing.js";
-import { project } from "./project.mjs";
+import { project, start } from "./project.mjs";
 
 const ENTRY = new URL("clock.js", import.meta.url);
 const MAIL = new URL("mail.js", import.meta.url);

@@ -16,6 +16,15 @@ pub async fn step(leader: &TestNode, at: &str, call: &impl serde::Serialize) {
     .await;
 }
 
+/// Makes `to` the leader. A transfer that times out may still take effect.
+pub async fn transfer(from: &TestNode, to: &TestNode) {
+    until("the successor leads", async || {
+        from.http.admin_post(path::TRANSFER, &of(member(to))).await;
+        to.running.service().unwrap().router.leads()
+    })
+    .await;
+}
+
 /// A leader and two followers that run `app`.
 pub async fn group(app: &str, serve: ServeSettings) -> Vec<TestNode> {
     let mut nodes = Vec::new();

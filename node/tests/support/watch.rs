@@ -1,13 +1,11 @@
 //! A client for watches.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use http_body_util::{BodyExt, Full};
 use serde_json::{Value, json};
 
-use super::{Got, Http};
+use super::{Got, Http, PATIENCE};
 
 /// A frame of a watch.
 #[derive(Debug, Clone)]
@@ -36,7 +34,7 @@ impl Watch {
                     None => continue,
                 }
             }
-            let next = tokio::time::timeout(Duration::from_secs(30), self.body.frame());
+            let next = tokio::time::timeout(PATIENCE, self.body.frame());
             let bytes = next
                 .await
                 .expect("a frame in time")?

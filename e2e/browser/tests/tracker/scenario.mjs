@@ -136,9 +136,11 @@ async function notify(site, { carol }) {
   const [first, second] = await site.chat.received(FLAKY, 2);
   assert.match(first.key, /^globex\/\w+$/);
   assert.deepEqual(second, first);
-  const failure = (await failedNotifications(site)).find(({ error }) => error.message.includes("status 503"));
-  assert.equal(failure.partition, "globex");
-  assert.match(failure.error.message, /cannot check Bearer \[secret\]/);
+  await eventually(async () => {
+    const failure = (await failedNotifications(site)).find(({ error }) => error.message.includes("status 503"));
+    assert.equal(failure.partition, "globex");
+    assert.match(failure.error.message, /cannot check Bearer \[secret\]/);
+  });
 }
 
 async function receiveWebhooks({ nodeUrls, url }, { alice }) {

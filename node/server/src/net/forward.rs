@@ -153,7 +153,7 @@ mod tests {
     async fn small_calls_do_not_wait_behind_large_ones() {
         let env = Env::real(Arc::new(SimDisk::new(1))).unwrap();
         let (forwarder, leader) = (Forwarder::new(&env, 1024), full_leader().await);
-        let deadline = env.clock.mono() + Duration::from_secs(20);
+        let deadline = env.clock.mono() + Duration::from_secs(120);
         let call = |path: &str, bytes: usize| {
             let body = Full::new(Bytes::from(vec![b' '; bytes]));
             let uri = format!("http://{leader}/{path}");

@@ -2,46 +2,128 @@
 
 use std::{sync::mpsc, time::Duration};
 
-use flower_store::RealDisk;
+use flower_store::SimDisk;
+use tokio::sync::watch;
 
 use super::*;
+use crate::env::{Clock, Fut, RealClock};
 
-fn workers(count: u32, queue: usize) -> (Workers, Env, tempfile::TempDir) {
-    let dir = tempfile::tempdir().unwrap();
-    let env = Env::real(Arc::new(RealDisk::open(dir.path()).unwrap())).unwrap();
+/// A call's time limit. Only skipping the clock reaches it.
+const LIMIT: Duration = Duration::from_secs(1_000);
+
+/// The real clock, plus the time that a test has skipped.
+#[derive(Clone, Default)]
+struct SkippingClock {
+    real: Arc<RealClock>,
+    skipped: watch::Sender<Duration>,
+}
+
+impl SkippingClock {
+    fn skip(&self, time: Duration) {
+        self.skipped.send_modify(|skipped| *skipped += time);
+    }
+
+    /// Skips time from within a job, and gives the supervisor a chance to interrupt it.
+    fn spend(&self, time: Duration) {
+        self.skip(time);
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+impl Clock for SkippingClock {
+    fn wall_ms(&self) -> u64 {
+        self.real.wall_ms()
+    }
+    fn mono(&self) -> Mono {
+        self.real.mono() + *self.skipped.borrow()
+    }
+    fn sleep_until(&self, at: Mono) -> Fut<'static, ()> {
+        let (real, mut skipped) = (self.real.clone(), self.skipped.subscribe());
+        Box::pin(async move {
+            loop {
+                let real_at = Mono(at.0.saturating_sub(*skipped.borrow_and_update()));
+                tokio::select! {
+                    () = real.sleep_until(real_at) => return,
+                    Ok(()) = skipped.changed() => {}
+                }
+            }
+        })
+    }
+}
+
+fn workers(count: u32, queue: usize) -> (Workers, Env, SkippingClock) {
+    let clock = SkippingClock::default();
+    let env = Env {
+        clock: Arc::new(clock.clone()),
+        ..Env::real(Arc::new(SimDisk::new(1))).unwrap()
+    };
     let limits = Limits {
-        wall_ms: 50,
+        wall_ms: LIMIT.as_millis() as u64,
         ..Limits::default()
     };
-    (Workers::new(&env, limits, count, queue), env, dir)
+    (Workers::new(&env, limits, count, queue), env, clock)
 }
 
 fn late(env: &Env) -> Mono {
-    env.clock.mono() + Duration::from_secs(60)
+    env.clock.mono() + 100 * LIMIT
 }
 
-/// A job that ignores its deadline until it is released.
-fn unresponsive(
-    bundle: &'static str,
+fn spin_until_interrupted(deadline: &Deadline) {
+    while !deadline.passed() {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+}
+
+/// Starts a query that loads the bundle `hostile`, and ignores its deadline until the sender is
+/// dropped. `bundle` is what its caller declares.
+async fn start_unresponsive(
+    workers: &Workers,
+    env: &Env,
+    bundle: Option<&'static str>,
 ) -> (
-    impl FnOnce(&mut Isolates, &Deadline) + Send + 'static,
+    tokio::task::JoinHandle<Result<(), Box<Problem>>>,
     mpsc::Sender<()>,
 ) {
     let (release, released) = mpsc::channel::<()>();
+    let (begin, begun) = oneshot::channel();
     let job = move |isolates: &mut Isolates, _: &Deadline| {
-        *isolates.state.bundle.lock() = Some(bundle.to_owned());
+        *isolates.state.bundle.lock() = Some("hostile".to_owned());
+        begin.send(()).unwrap();
         let _ = released.recv();
     };
-    (job, release)
+    let (workers, deadline) = (workers.clone(), late(env));
+    let call =
+        tokio::spawn(async move { workers.run(Purpose::Query, bundle, deadline, job).await });
+    begun.await.unwrap();
+    (call, release)
+}
+
+/// Makes one worker count as stuck. Its thread ends when the result is dropped.
+async fn stick_worker(
+    workers: &Workers,
+    env: &Env,
+    clock: &SkippingClock,
+    bundle: Option<&'static str>,
+) -> mpsc::Sender<()> {
+    let stuck = workers.stuck();
+    let (call, release) = start_unresponsive(workers, env, bundle).await;
+    clock.skip(LIMIT);
+    let problem = call.await.unwrap().unwrap_err();
+    assert_eq!(problem.code, "budget", "answered at the limit");
+    assert_eq!(workers.stuck(), stuck);
+    clock.skip(10 * LIMIT);
+    while workers.stuck() == stuck {
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+    release
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_call_that_stops_at_its_deadline_keeps_its_thread() {
-    let (workers, env, _dir) = workers(2, 8);
-    let spin = |_: &mut Isolates, deadline: &Deadline| {
-        while !deadline.passed() {
-            std::thread::yield_now();
-        }
+    let (workers, env, clock) = workers(2, 8);
+    let spin = move |_: &mut Isolates, deadline: &Deadline| {
+        clock.skip(LIMIT);
+        spin_until_interrupted(deadline);
     };
     let run = workers.run(Purpose::Query, None, late(&env), spin);
     let problem = run.await.unwrap_err();
@@ -54,21 +136,22 @@ async fn a_call_that_stops_at_its_deadline_keeps_its_thread() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn loading_a_bundle_has_a_longer_limit_and_its_own_error() {
-    let (workers, env, _dir) = workers(2, 8);
-    let begun = std::time::Instant::now();
-    let spin = |_: &mut Isolates, deadline: &Deadline| {
-        while !deadline.passed() {
-            std::thread::yield_now();
+    let (workers, env, clock) = workers(2, 8);
+    let begun = clock.mono();
+    let spin = move |_: &mut Isolates, deadline: &Deadline| {
+        clock.spend(9 * LIMIT);
+        if !deadline.passed() {
+            clock.skip(LIMIT);
         }
+        spin_until_interrupted(deadline);
     };
     let problem = workers.load(late(&env), spin).await.unwrap_err();
-    // Never sooner, however slow the machine is.
-    assert!(begun.elapsed() >= Duration::from_millis(10 * 50));
+    assert!(env.clock.mono() - begun >= 10 * LIMIT);
     assert_eq!((problem.status, &problem.code[..]), (422, "bad-bundle"));
     assert!(
         problem
             .detail
-            .contains("loading the bundle took longer than 500 ms"),
+            .contains("loading the bundle took longer than 10000000 ms"),
         "{problem}"
     );
     assert_eq!(problem.setting.as_deref(), Some("FLOWER_LIMIT_WALL_MS"));
@@ -76,31 +159,28 @@ async fn loading_a_bundle_has_a_longer_limit_and_its_own_error() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_calls_time_begins_when_its_bundle_is_loaded() {
-    let dir = tempfile::tempdir().unwrap();
-    let env = Env::real(Arc::new(RealDisk::open(dir.path()).unwrap())).unwrap();
-    let limits = Limits {
-        wall_ms: 1_000,
-        ..Limits::default()
-    };
-    let workers = Workers::new(&env, limits, 2, 8);
-    let load = |isolates: &mut Isolates| {
-        isolates.loading(|| std::thread::sleep(Duration::from_millis(1_100)));
-    };
-    let call = move |isolates: &mut Isolates, deadline: &Deadline| {
-        load(isolates);
-        deadline.passed()
-    };
-    let interrupted = workers.run(Purpose::Query, None, late(&env), call).await;
-    assert_eq!(interrupted, Ok(false), "the call must not be interrupted");
-    let spin = move |isolates: &mut Isolates, deadline: &Deadline| {
-        load(isolates);
-        while !deadline.passed() {
-            std::thread::yield_now();
+    let (workers, env, clock) = workers(2, 8);
+    // The job loads for longer than a call's limit, and then runs for `time`.
+    let job = |time: Duration| {
+        let clock = clock.clone();
+        move |isolates: &mut Isolates, deadline: &Deadline| {
+            isolates.loading(|| clock.spend(2 * LIMIT));
+            clock.spend(time);
+            if time >= LIMIT {
+                spin_until_interrupted(deadline);
+            }
+            deadline.passed()
         }
     };
-    let problem = workers.run(Purpose::Query, None, late(&env), spin).await;
+    let interrupted = workers.run(Purpose::Query, None, late(&env), job(LIMIT / 2));
     assert_eq!(
-        problem.unwrap_err().code,
+        interrupted.await,
+        Ok(false),
+        "the call must not be interrupted"
+    );
+    let problem = workers.run(Purpose::Query, None, late(&env), job(LIMIT));
+    assert_eq!(
+        problem.await.unwrap_err().code,
         "budget",
         "loading does not extend the call's limit"
     );
@@ -108,70 +188,37 @@ async fn a_calls_time_begins_when_its_bundle_is_loaded() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stuck_thread_is_replaced_and_its_bundle_gets_one_worker() {
-    let (workers, env, _dir) = workers(3, 8);
-    let (job, release) = unresponsive("hostile");
-    let run = workers.run(Purpose::Query, Some("hostile"), late(&env), job);
-    assert_eq!(
-        run.await.unwrap_err().code,
-        "budget",
-        "answered at the limit"
-    );
-    while workers.stuck() == 0 {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    let (workers, env, clock) = workers(3, 8);
+    let _stuck = stick_worker(&workers, &env, &clock, Some("hostile")).await;
     assert_eq!(env.lanes.abandoned(), 1);
     // Both query workers run other bundles, but the hostile bundle gets one call at a time.
-    let (first, second) = (unresponsive("hostile"), unresponsive("hostile"));
-    let (one, two) = (workers.clone(), workers.clone());
-    let end = late(&env);
-    let one =
-        tokio::spawn(async move { one.run(Purpose::Query, Some("hostile"), end, first.0).await });
-    while !workers.0.pool.lock().runs_penalised() {
-        tokio::task::yield_now().await;
-    }
-    let soon = env.clock.mono() + Duration::from_millis(10);
-    let waits = two
-        .run(Purpose::Query, Some("hostile"), soon, second.0)
-        .await;
-    let waits = waits.unwrap_err();
-    assert_eq!((waits.status, &waits.code[..]), (504, "timeout"));
-    assert_eq!(waits.setting.as_deref(), Some("FLOWER_WORKERS"));
+    let (first, release) = start_unresponsive(&workers, &env, Some("hostile")).await;
+    assert!(workers.0.pool.lock().runs_penalised());
+    let soon = env.clock.mono() + Duration::from_millis(50);
+    let second = workers.run(Purpose::Query, Some("hostile"), soon, |_, _| ());
+    let problem = second.await.unwrap_err();
+    assert_eq!((problem.status, &problem.code[..]), (504, "timeout"));
+    assert_eq!(problem.setting.as_deref(), Some("FLOWER_WORKERS"));
     let other = workers.run(Purpose::Query, Some("good"), late(&env), |_, _| 1);
     assert_eq!(other.await.unwrap(), 1);
-    drop((release, first.1, second.1));
-    let _ = one.await.unwrap();
+    drop(release);
+    first.await.unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_when_half_of_the_workers_are_stuck() {
-    let (workers, env, _dir) = workers(3, 8);
-    let mut held = Vec::new();
-    for _ in 0..2 {
-        let (job, release) = unresponsive("hostile");
-        held.push(release);
-        let run = workers.run(Purpose::Query, None, late(&env), job);
-        assert_eq!(run.await.unwrap_err().code, "budget");
-    }
+    let (workers, env, clock) = workers(3, 8);
+    let _first = stick_worker(&workers, &env, &clock, None).await;
+    let _second = stick_worker(&workers, &env, &clock, None).await;
     workers.exhausted().await;
     assert_eq!(workers.stuck(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn waiting_is_bounded_and_a_panic_costs_only_its_call() {
-    let (workers, env, _dir) = workers(2, 0);
-    let (begun, is_begun) = mpsc::channel();
-    let busy = workers.clone();
+    let (workers, env, _) = workers(2, 0);
+    let (busy, release) = start_unresponsive(&workers, &env, None).await;
     let end = late(&env);
-    let hold = tokio::spawn(async move {
-        let spin = move |_: &mut Isolates, deadline: &Deadline| {
-            begun.send(()).unwrap();
-            while !deadline.passed() {
-                std::thread::yield_now();
-            }
-        };
-        busy.run(Purpose::Query, None, end, spin).await
-    });
-    is_begun.recv().unwrap();
     let crowd = workers.run(Purpose::Query, None, end, |_, _| ()).await;
     let problem = crowd.unwrap_err();
     assert_eq!((problem.status, &problem.code[..]), (429, "overloaded"));
@@ -184,5 +231,6 @@ async fn waiting_is_bounded_and_a_panic_costs_only_its_call() {
     assert_eq!(panics.await.unwrap_err().code, "internal");
     let after = workers.run(Purpose::Mutation, None, end, |_, _| 3).await;
     assert_eq!(after.unwrap(), 3);
-    hold.await.unwrap().unwrap_err();
+    drop(release);
+    busy.await.unwrap().unwrap();
 }

@@ -34,6 +34,17 @@ use crate::{
     env::{Env, Mono, Net, RealNet},
 };
 
+/// The timeout for anything that must happen. Only a failing test waits this long.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// A busy machine must not cause an election. Transfers, and failovers from a stopped leader, do
+/// not wait for these timeouts.
+const STABLE: Timing = Timing {
+    heartbeat: Duration::from_millis(50),
+    election_min: Duration::from_secs(10),
+    election_max: Duration::from_secs(12),
+};
+
 /// A node with its own directory, which survives restarts.
 struct Running {
     env: Env,
@@ -46,14 +57,10 @@ fn unused_address() -> String {
     format!("127.0.0.1:{}", ports::reserve_ports())
 }
 
-fn settings(listen: std::net::SocketAddr) -> NodeSettings {
+fn settings(listen: std::net::SocketAddr, timing: Timing) -> NodeSettings {
     let secrets = Arc::new(FixedSecrets(vec!["a token of the tests".into()]));
     let mut consensus = ConsensusSettings::new(listen, secrets);
-    consensus.timing = Timing {
-        heartbeat: Duration::from_millis(50),
-        election_min: Duration::from_millis(300),
-        election_max: Duration::from_millis(600),
-    };
+    consensus.timing = timing;
     consensus.snapshot_after_log_bytes = 256 << 10;
     NodeSettings {
         name: "test".into(),
@@ -71,11 +78,12 @@ fn settings(listen: std::net::SocketAddr) -> NodeSettings {
 
 impl Running {
     async fn start(dir: Arc<tempfile::TempDir>, address: Option<&str>) -> Self {
-        Self::start_over(Arc::new(RealNet), dir, address).await
+        Self::start_over(Arc::new(RealNet), STABLE, dir, address).await
     }
 
     async fn start_over(
         net: Arc<dyn Net>,
+        timing: Timing,
         dir: Arc<tempfile::TempDir>,
         address: Option<&str>,
     ) -> Self {
@@ -95,7 +103,7 @@ impl Running {
         };
         let address = address.map_or_else(unused_address, str::to_owned);
         let listen = address.parse().unwrap();
-        let node = Node::open(&env, settings(listen)).await.unwrap();
+        let node = Node::open(&env, settings(listen, timing)).await.unwrap();
         Self {
             env,
             node,
@@ -121,7 +129,7 @@ impl Running {
     }
 
     fn soon(&self) -> Mono {
-        self.env.clock.mono() + Duration::from_secs(20)
+        self.env.clock.mono() + PATIENCE
     }
 
     /// Stops without transferring leadership, like a killed process. Keeps the files.
@@ -203,9 +211,9 @@ async fn until(what: &str, met: impl Fn() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(60), wait)
+    tokio::time::timeout(PATIENCE, wait)
         .await
-        .unwrap_or_else(|_| panic!("waited a minute for: {what}"));
+        .unwrap_or_else(|_| panic!("never: {what}"));
 }
 
 /// The leader that the nodes agree on.

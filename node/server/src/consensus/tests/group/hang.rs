@@ -8,7 +8,7 @@ async fn a_leader_with_a_hung_disk_steps_down_and_follows_once_it_recovers() {
     let mut nodes = three().await;
     let hung = nodes.remove(0);
     hung.write(1).await;
-    let volume = occupy(&hung, LaneId::Log);
+    let volume = occupy(&hung, LaneId::Log).await;
     // The write is applied either immediately or after the disk recovers.
     let write = async {
         let _ = hung.try_write(2, 16).await;

@@ -6,7 +6,7 @@ use std::{
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use tokio::{
@@ -14,8 +14,11 @@ use tokio::{
     time::Sleep,
 };
 
-use super::{Running, add, promote, same_state};
-use crate::env::{ByteStream, Fut, Listener, Net, RealNet};
+use super::{PATIENCE, Running, add, promote, same_state};
+use crate::{
+    consensus::{ProposeError, Timing},
+    env::{ByteStream, Fut, Listener, Net, RealNet},
+};
 
 /// Bytes that a stream accepts between pauses.
 const PIECE: usize = 64 << 10;
@@ -90,12 +93,21 @@ impl AsyncWrite for Slow {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_entry_is_committed_over_a_slow_network_and_others_after_it() {
     let dir = Arc::new(tempfile::tempdir().unwrap());
-    let lead = Running::start_over(Arc::new(SlowNet), dir, None).await;
+    // The leader's lease is much shorter than the transfer of the entry.
+    let timing = Timing::default();
+    let lead = Running::start_over(Arc::new(SlowNet), timing, dir, None).await;
     lead.bootstrap().await;
     let other = Running::fresh().await;
     add(&lead, &other).await;
     promote(&lead, &other).await;
-    lead.try_write(1, 4 << 20).await.unwrap();
-    lead.write(2).await;
+    for (n, bytes) in [(1, 4 << 20), (2, 16)] {
+        // On a busy machine, the lease can lapse before a proposal is accepted.
+        let start = Instant::now();
+        while let Err(error) = lead.try_write(n, bytes).await {
+            let is_unsent = matches!(error, ProposeError::NotDone { .. });
+            assert!(is_unsent && start.elapsed() < PATIENCE, "{error:?}");
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
     same_state(&[lead, other]).await;
 }

@@ -5,17 +5,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{Running, until};
+use super::{PATIENCE, Running, until};
 use crate::{
     consensus::{snapshot::transfer, transport::links::CallError, types::WireVote},
     env::LaneId,
 };
 
 /// Blocks a dedicated thread until the result is dropped.
-pub(super) fn occupy(node: &Running, lane: LaneId) -> mpsc::Sender<()> {
+pub(super) async fn occupy(node: &Running, lane: LaneId) -> mpsc::Sender<()> {
     let (release, released) = mpsc::channel::<()>();
+    let (begin, begun) = tokio::sync::oneshot::channel();
+    let block = move || begin.send(()).is_ok() && released.recv().is_err();
     let env = node.env.clone();
-    tokio::spawn(async move { env.run_on(lane, move || released.recv().is_err()).await });
+    tokio::spawn(async move { env.run_on(lane, block).await });
+    begun.await.unwrap();
     release
 }
 
@@ -46,25 +49,23 @@ async fn refuses_a_snapshot_while_installing_one_whose_sender_disconnected() {
     for n in 1..=20 {
         lead.write(n).await;
     }
-    let busy = occupy(&other, LaneId::State);
-    let second = Duration::from_secs(1);
-    let first = tokio::time::timeout(second, send(&lead, &other)).await;
-    assert!(
-        first.is_err(),
-        "the installation must wait for the state thread: {first:?}"
-    );
-    // The connection has closed, and the receiver notices within this time.
+    let busy = occupy(&other, LaneId::State).await;
+    // The receiver adopts the sender's term when it starts to install.
+    let term = lead.consensus().report().term;
+    tokio::select! {
+        first = send(&lead, &other) => panic!("it did not wait for the state thread: {first:?}"),
+        () = until("it installs", || other.consensus().report().term == term) => {}
+    }
+    // The connection has closed. The receiver notices at its second keepalive, and still refuses.
     let (begun, mut explained) = (Instant::now(), false);
-    while begun.elapsed() < 5 * second {
-        let again = tokio::time::timeout(2 * second, send(&lead, &other)).await;
-        let why = again
-            .expect("the second transfer ends in time")
-            .unwrap_err();
+    while !explained || begun.elapsed() < Duration::from_secs(3) {
+        assert!(begun.elapsed() < PATIENCE, "no refusal gave the reason");
+        let again = tokio::time::timeout(PATIENCE, send(&lead, &other)).await;
+        let why = again.expect("the second transfer ends").unwrap_err();
         // Data still in flight can reset the connection before the reason is read.
         explained |= why.to_string().contains("another snapshot");
-        tokio::time::sleep(second / 5).await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    assert!(explained, "no refusal gave the reason");
     drop(busy);
     until("the first snapshot is installed", || {
         other.state() == lead.state()
@@ -78,10 +79,10 @@ async fn aborts_a_snapshot_when_the_retained_log_grows_too_large() {
     let (lead, other) = (Running::fresh().await, Running::fresh().await);
     lead.bootstrap().await;
     lead.write(1).await;
-    let _busy = occupy(&other, LaneId::Image);
+    let _busy = occupy(&other, LaneId::Image).await;
     let writes = async {
         for n in 2.. {
-            lead.try_write(n, 64 << 10).await.unwrap();
+            lead.try_write(n, 256 << 10).await.unwrap();
         }
     };
     let sent = tokio::select! {

@@ -1,6 +1,6 @@
 //! The in-memory tail of the log.
 
-use super::{leader, same_state, three};
+use super::{leader, same_state, three, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicated_entries_leave_memory_long_before_the_log_is_purged() {
@@ -11,11 +11,13 @@ async fn replicated_entries_leave_memory_long_before_the_log_is_purged() {
     for n in 1..=8 {
         lead.try_write(n, BYTES).await.unwrap();
         same_state(&nodes).await;
-        tokio::time::sleep(std::time::Duration::from_millis(250)).await;
     }
     for node in &nodes {
-        let log = node.consensus().0.log.reader().stats();
-        assert!(log.log_bytes > 8 * BYTES as u64, "{log:?}");
-        assert!(log.tail_bytes < log.log_bytes * 3 / 4, "{log:?}");
+        let log = || node.consensus().0.log.reader().stats();
+        until("the tail shrinks", || {
+            log().tail_bytes < log().log_bytes * 3 / 4
+        })
+        .await;
+        assert!(log().log_bytes > 8 * BYTES as u64, "{:?}", log());
     }
 }
