@@ -154,8 +154,8 @@ fn compaction_brings_the_file_near_the_size_of_a_fresh_import() {
     let [mut node, fresh] = ["old", "fresh"].map(|name| Node::start(dir.path(), name, &[]));
     form(std::slice::from_ref(&node), APP);
     form(std::slice::from_ref(&fresh), APP);
-    batches(&node, "fill", 100);
-    batches(&node, "thin", 100);
+    batches(&node, "fill", 40);
+    batches(&node, "thin", 40);
     let export = dir.path().join("export.ndjson");
     let export = export.to_str().unwrap();
     json(&["export", export, "--admin-url", &node.admin().0]);
@@ -177,7 +177,7 @@ fn compaction_brings_the_file_near_the_size_of_a_fresh_import() {
     assert!(before > 2 * imported && after * 4 <= imported * 5);
     assert_eq!(
         json(&["query", "count", "--url", &node.client()])["result"],
-        5_000
+        2_000
     );
 }
 

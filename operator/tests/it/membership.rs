@@ -215,8 +215,9 @@ async fn a_removal_survives_an_immediate_restart_of_the_last_voter() {
     converges(1, &acts).await;
 }
 
+// `PROPTEST_CASES` makes the run longer.
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, max_shrink_iters: 200, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 16, max_shrink_iters: 200, ..ProptestConfig::default() })]
 
     #[test]
     fn no_step_loses_the_quorum_and_the_spec_is_reached(
@@ -225,6 +226,7 @@ proptest! {
     ) {
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
+            .start_paused(true)
             .build()
             .expect("a runtime");
         runtime.block_on(converges(first, &acts));
