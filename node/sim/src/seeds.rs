@@ -8,7 +8,7 @@ pub const ENOUGH_TO_REACH_ALL: u64 = 200;
 
 /// Seeds that together reach all required states, or most of them after a change. A campaign
 /// reports the current set.
-pub const REACH_MOST: &[u64] = &[97, 79, 86, 135, 123, 114];
+pub const REACH_MOST: &[u64] = &[97, 86, 135, 114, 39, 187, 267];
 
 /// States that a campaign must reach. Those that random runs reach too rarely are counted but not
 /// listed: snapshot transfers that lose their sender or receiver, which the snapshot scenarios
