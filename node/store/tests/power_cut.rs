@@ -21,6 +21,8 @@ const LITTLE: u64 = 64 << 10;
 const AMPLE: u64 = 64 << 20;
 /// The variable that sets the number of power cuts in a campaign. The default is small.
 const CUTS: &str = "FLOWER_POWER_CUTS";
+/// The variable that sets a campaign's first seed. Each seed is one disk, with [`LIVES`] cuts.
+const FIRST_SEED: &str = "FLOWER_POWER_CUTS_FIRST_SEED";
 /// The variable that names the file for the results.
 const KEEP: &str = "FLOWER_POWER_CUTS_KEEP";
 
@@ -153,7 +155,7 @@ impl<'a> Life<'a> {
         let mut life = Self {
             open,
             truth,
-            chance: Chance(seed * 2 + 1),
+            chance: Chance(seed.wrapping_mul(2) | 1),
             log,
             applied,
             good,
@@ -377,7 +379,7 @@ fn campaign(truth: &Truth, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
         if seed % 3 != 1 {
             open.log.start_journal(&*disk, seed).unwrap();
         }
-        let mut life = Life::new(open, truth, seed * 1_000 + number);
+        let mut life = Life::new(open, truth, seed.wrapping_mul(1_000).wrapping_add(number));
         sim.fail_after(life.chance.below(120), Fault::PowerCut);
         let behind_apply = life.chance.below(8) == 0;
         let mut running = true;
@@ -447,15 +449,23 @@ fn durable_data_survives_in_the_dense_format() {
 fn cut_power(format: StorageFormat) {
     let truth = Truth::new();
     let mut cuts = Cuts::default();
-    let requested = std::env::var(CUTS).ok();
-    let count: u64 = requested.map_or(500, |requested| requested.parse().expect(CUTS));
-    for seed in 1..=count.div_ceil(LIVES) {
-        campaign(&truth, seed, format, &mut cuts);
+    let number = |name| Some(std::env::var(name).ok()?.parse::<u64>().expect(name));
+    let count = number(CUTS).unwrap_or(500);
+    let first_seed = number(FIRST_SEED).unwrap_or(1);
+    for disk in 0..count.div_ceil(LIVES) {
+        campaign(&truth, first_seed.wrapping_add(disk), format, &mut cuts);
     }
     println!("{}", cuts.json());
     if let Some(path) = std::env::var_os(KEEP).filter(|_| format == StorageFormat::Dense) {
         std::fs::write(path, cuts.json() + "\n").expect(KEEP);
     }
+    // Other seeds may miss a rare case by chance.
+    if first_seed == 1 {
+        check_coverage(&cuts, count);
+    }
+}
+
+fn check_coverage(cuts: &Cuts, count: u64) {
     let reached = cuts.reached;
     // At least 500 of 12,000 cuts must hit each operation, and proportionally fewer in a shorter
     // run.
