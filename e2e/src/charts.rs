@@ -2,25 +2,14 @@
 //! and alert rules.
 
 use anyhow::{Context, Result, ensure};
-use futures::future::BoxFuture;
 
 use crate::deploy::helm;
+use crate::golden::golden;
 use crate::host::on_path;
 use crate::paths::{Paths, root, target};
 use crate::programs;
+use crate::report::Unavailable;
 use crate::run::{run, run_in};
-use crate::suite::golden;
-
-/// The checks, by name.
-pub fn checks(paths: &Paths) -> Vec<(&'static str, BoxFuture<'_, Result<String>>)> {
-    vec![
-        ("crd-drift", Box::pin(crd_drift()) as BoxFuture<'_, _>),
-        ("versions", Box::pin(crate::version::check())),
-        ("helm-lint", Box::pin(lint(paths))),
-        ("helm-templates", Box::pin(templates(paths))),
-        ("alert-rules", Box::pin(alert_rules())),
-    ]
-}
 
 /// The charts in the repository.
 fn charts() -> Vec<String> {
@@ -37,10 +26,8 @@ fn charts() -> Vec<String> {
 }
 
 /// Checks that the committed CRDs match the operator's output.
-async fn crd_drift() -> Result<String> {
-    // Build the whole workspace. Another selection would change the features and force a rebuild.
-    let build = ["build", "--quiet", "--workspace", "--bins"];
-    run_in(&root(), &[], "cargo", &build).await?;
+pub async fn crd_drift() -> Result<String> {
+    crate::build::programs().await?;
     let operator = target().join("debug/flower-operator").display().to_string();
     let printed = run_in(&root(), &[], &operator, &["crds"]).await?;
     ensure!(
@@ -63,7 +50,8 @@ async fn crd_drift() -> Result<String> {
     Ok(String::new())
 }
 
-async fn lint(paths: &Paths) -> Result<String> {
+/// Lints each chart.
+pub async fn lint(paths: &Paths) -> Result<String> {
     prepare().await?;
     let charts = charts();
     ensure!(!charts.is_empty(), "there are no charts yet");
@@ -83,7 +71,7 @@ async fn lint(paths: &Paths) -> Result<String> {
 
 /// Checks each chart's rendered output, with its default values and with each
 /// `e2e/golden/CHART/CASE.values.yaml`.
-async fn templates(paths: &Paths) -> Result<String> {
+pub async fn templates(paths: &Paths) -> Result<String> {
     prepare().await?;
     let charts = charts();
     ensure!(!charts.is_empty(), "there are no charts yet");
@@ -134,7 +122,8 @@ async fn templates(paths: &Paths) -> Result<String> {
 }
 
 /// Runs the alert rules' unit tests on the chart's rendered rules.
-async fn alert_rules() -> Result<String> {
+pub async fn alert_rules() -> Result<String> {
+    ensure!(on_path("promtool"), Unavailable("needs promtool".into()));
     let folder = root().join("charts/flower-operator/tests");
     let files: Vec<_> = std::fs::read_dir(&folder)
         .with_context(|| format!("there are no rule tests in {}", folder.display()))?
@@ -155,15 +144,9 @@ async fn alert_rules() -> Result<String> {
 
 /// Builds Helm if it is missing.
 async fn prepare() -> Result<()> {
+    ensure!(
+        programs::path("helm")?.exists() || on_path("go"),
+        Unavailable("needs Go to build Helm".into())
+    );
     programs::build_if(|program| program == "helm").await
-}
-
-/// Why this host cannot run a check, if it lacks a tool.
-pub fn missing_tool(check: &str) -> Option<&'static str> {
-    let helm = programs::path("helm").is_ok_and(|path| path.exists());
-    match check {
-        "helm-lint" | "helm-templates" if !helm && !on_path("go") => Some("needs Go to build Helm"),
-        "alert-rules" if !on_path("promtool") => Some("needs promtool"),
-        _ => None,
-    }
 }

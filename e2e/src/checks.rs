@@ -1,214 +1,199 @@
-//! Checks that need no cluster, grouped by test tier.
+//! Checks, which are the tests that need no running cluster.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Result, ensure};
+use futures::future::BoxFuture;
 use tokio::process::Command;
+use tokio::sync::OnceCell;
 
-use crate::host::on_path;
-use crate::paths::root;
-use crate::run::{output, run, show};
-
-const TEST: &str = "cargo test --quiet --workspace --no-fail-fast";
-/// Like every build here, it selects the whole workspace, so that all share one set of features.
-const BUILD: &str = "cargo build --quiet --workspace --bins";
-const SIMULATE: &str = "e2e/simulate";
-
-/// Integration test modules that `--quick` runs after the unit tests.
-const QUICK_MODULES: &str = "cli:: serve:: released:: reference::";
+use crate::host::{self, on_path};
+use crate::paths::{Paths, root, target};
+use crate::report::Unavailable;
+use crate::run::{output, run};
+use crate::{build, dist, programs};
 
 /// Output lines with these phrases carry figures and go into the report.
 const FIGURES: [&str; 3] = ["fresh reads of others", " from seed ", " inputs reached "];
 
-/// A command that must succeed in the workspace root.
+/// What the checks and tests of one run share.
+pub struct Context {
+    /// The local cluster's state folder.
+    pub paths: Paths,
+    /// Why this host cannot run Kubernetes, if it cannot.
+    pub unsupported: Option<String>,
+    /// The folder of the release under test, once it is given or built.
+    release: OnceCell<PathBuf>,
+}
+
+impl Context {
+    /// Inspects the host. Without a `release` folder, the first test that needs one builds it.
+    pub fn new(paths: &Paths, release: Option<PathBuf>) -> Self {
+        Self {
+            paths: paths.clone(),
+            unsupported: host::check(paths).err().map(|why| why.to_string()),
+            release: OnceCell::new_with(release),
+        }
+    }
+
+    /// The folder of the release under test.
+    pub async fn release(&self) -> Result<&Path> {
+        let build = || async { anyhow::Ok(dist::build(&self.paths, None).await?.folder) };
+        Ok(self.release.get_or_try_init(build).await?)
+    }
+
+    /// Fails with [`Unavailable`] unless this host can run Kubernetes.
+    pub fn require_kubernetes(&self) -> Result<()> {
+        match &self.unsupported {
+            Some(why) => Err(Unavailable(why.clone()).into()),
+            None => Ok(()),
+        }
+    }
+}
+
+/// One row of the report.
 pub struct Check {
-    /// Its row in the report.
+    /// The row's name.
     pub name: &'static str,
-    /// The command line for `env`: variables, then words separated by spaces.
-    line: String,
+    work: Work,
+}
+
+/// A function that returns a check's summary.
+type Function = fn(&Context) -> BoxFuture<'_, Result<String>>;
+
+enum Work {
+    Command(&'static str),
+    Search(&'static str, Duration),
+    Function(Function),
 }
 
 impl Check {
-    fn new(name: &'static str, line: impl Into<String>) -> Self {
-        Self {
-            name,
-            line: line.into(),
-        }
+    /// A [`command`] that must succeed.
+    pub const fn command(name: &'static str, line: &'static str) -> Self {
+        let work = Work::Command(line);
+        Self { name, work }
     }
 
-    /// Runs the command and returns the figures that it printed.
-    pub async fn run(self) -> Result<String> {
-        let mut command = Command::new("env");
-        command
-            .args(self.line.split_whitespace())
-            .current_dir(root());
-        // Backtraces would push the failure out of the excerpt.
-        command.env("RUST_BACKTRACE", "0");
-        // A node refuses to start with an unknown `FLOWER_` variable.
-        command.env_remove("FLOWER_KUBE_BIN");
-        if on_path("promtool") {
-            command.env("FLOWER_TEST_TOOLS", "1");
+    /// A [`command`] that is repeated for some minutes, each time with a fresh number for `{seed}`.
+    pub const fn search(name: &'static str, minutes: u64, line: &'static str) -> Self {
+        let work = Work::Search(line, Duration::from_secs(60 * minutes));
+        Self { name, work }
+    }
+
+    /// A function that must succeed.
+    pub const fn function(name: &'static str, function: Function) -> Self {
+        let work = Work::Function(function);
+        Self { name, work }
+    }
+
+    /// Runs the check and returns its summary.
+    pub async fn run(&self, context: &Context) -> Result<String> {
+        match self.work {
+            Work::Command(line) => execute(line).await,
+            Work::Search(line, budget) => search(line, budget).await,
+            Work::Function(function) => function(context).await,
         }
-        let printed = output(command, None).await;
-        Ok(figures(
-            &printed.with_context(|| format!("{} failed", self.name))?,
-        ))
     }
 }
 
-/// The checks that compile no Rust.
-pub fn sources() -> Vec<Check> {
-    vec![
-        Check::new("format", "cargo fmt --all --check"),
-        Check::new("javascript", "e2e/javascript/check"),
-        Check::new("types", "node/tests/types/check"),
-    ]
+/// A command in the workspace root, from a line for `env`: variables, then words separated by spaces.
+pub fn command(line: &str) -> Command {
+    let mut command = Command::new("env");
+    command.args(line.split_whitespace()).current_dir(root());
+    // Backtraces would push the failure out of the excerpt.
+    command.env("RUST_BACKTRACE", "0");
+    // A node refuses to start with an unknown `FLOWER_` variable.
+    for name in ["FLOWER_KUBE_BIN", "FLOWER_E2E_STATE", "FLOWER_E2E_BLESS"] {
+        command.env_remove(name);
+    }
+    if on_path("promtool") {
+        command.env("FLOWER_TEST_TOOLS", "1");
+    }
+    command
 }
 
-/// Clippy, at the lowest priority because it runs beside the tests.
-pub fn lints() -> Vec<Check> {
-    let clippy = "cargo clippy --quiet --workspace --all-targets -- -D warnings";
-    vec![Check::new("lints", format!("nice -n 19 {clippy}"))]
+/// Runs a [`command`] and returns the figures that it printed.
+pub async fn execute(line: &str) -> Result<String> {
+    let line = line.replace("{packages}", &build::PACKAGES.join(" "));
+    Ok(figures(&output(command(&line), None).await?))
 }
 
-/// Compiles the tests, with Cargo's progress shown.
-pub async fn build_tests() -> Result<String> {
-    let mut cargo = Command::new("cargo");
-    cargo
-        .args(["test", "--workspace", "--no-run"])
-        .current_dir(root());
-    show(cargo).await.map(|()| String::new())
+/// A random seed.
+pub fn fresh_seed() -> u32 {
+    uuid::Uuid::new_v4().as_fields().0
 }
 
-/// The Rust tests of `--quick`.
-pub fn quick_tests() -> Vec<Check> {
-    vec![
-        Check::new("unit-tests", format!("{TEST} --lib --bins")),
-        Check::new(
-            "integration-tests",
-            format!("{TEST} --test it -- {QUICK_MODULES}"),
-        ),
-    ]
+/// Starts rounds until the budget is spent. An error shows the command with its seed.
+async fn search(line: &str, budget: Duration) -> Result<String> {
+    let start = Instant::now();
+    let mut rounds = 0;
+    while start.elapsed() < budget {
+        execute(&line.replace("{seed}", &fresh_seed().to_string())).await?;
+        rounds += 1;
+    }
+    Ok(format!("{rounds} rounds with fresh seeds"))
 }
 
-/// All Rust tests. Property tests use the fresh seed, if there is one.
-pub fn tests(fresh: Option<u32>) -> Vec<Check> {
-    let seed = fresh.map(|seed| format!("PROPTEST_RNG_SEED={seed} "));
-    vec![Check::new("unit-tests", seed.unwrap_or_default() + TEST)]
+/// Runs the simulator of the shared build, at the lowest priority.
+pub async fn simulate(args: &str) -> Result<String> {
+    build::programs().await?;
+    let mut command = command("nice -n 19");
+    command.arg(target().join("debug/flower-sim"));
+    command.args(args.split(' '));
+    Ok(figures(&output(command, None).await?))
 }
 
-/// The checks that need both cores. With a fresh seed, [`searches`] simulates instead.
-pub fn exclusive(fresh: Option<u32>) -> Vec<Check> {
-    let simulation = Check::new("simulation", format!("{SIMULATE} --seed 1 --seeds 20"));
-    let mut checks = Vec::from_iter(fresh.is_none().then_some(simulation));
-    checks.push(Check::new("budgets", "e2e/bench/check-budgets"));
-    checks
-}
-
-/// The console and the blog example in headless Chromium.
+/// The console and the examples in headless Chromium, which is installed if it is missing.
 pub async fn browser() -> Result<String> {
-    Check::new("the build", BUILD).run().await?;
-    Check::new("browser", "e2e/browser/run").run().await
-}
-
-/// Installs Chromium unless a browser is available.
-pub async fn ensure_chromium() -> Result<()> {
     let found = ["chromium", "chromium-browser", "google-chrome"]
         .into_iter()
         .any(on_path);
-    match found || std::env::var_os("CHROMIUM").is_some() {
-        true => Ok(()),
-        false => crate::bench::install("chromium").await,
+    if !found && std::env::var_os("CHROMIUM").is_none() {
+        let installed = crate::bench::install("chromium").await;
+        installed.map_err(|why| Unavailable(format!("{why:#}")))?;
     }
+    build::programs().await?;
+    execute("e2e/browser/run").await
 }
 
-/// Checks of the dependencies and the GitHub workflows. They need cargo-deny and actionlint.
-pub fn policies() -> Vec<Check> {
-    vec![
-        Check::new(
-            "dependencies",
-            "e2e/with-tool cargo-deny check licenses bans sources",
-        ),
-        Check::new("workflows", "e2e/with-tool actionlint"),
-    ]
+/// Installs or builds the Kubernetes programs ahead of the cluster tests.
+pub async fn kubernetes_programs(context: &Context) -> Result<String> {
+    context.require_kubernetes()?;
+    programs::build_missing().await.map(|()| String::new())
 }
 
-/// Checks the operator's conditions with kstatus and the Argo CD health check. It needs Go.
-pub fn gitops() -> Vec<Check> {
-    vec![Check::new("kstatus", "e2e/kstatus/run")]
-}
-
-/// Sends traces to the OpenTelemetry Collector's receiver. It needs Go.
-pub fn traces() -> Vec<Check> {
-    let test = format!("{TEST} --test it project::traces -- --ignored");
-    vec![Check::new("traces", test)]
-}
-
-/// Checks that installed packages work outside the checkout, and that released Rust paths compile.
-pub fn packaging() -> Vec<Check> {
-    vec![
-        Check::new("npm-pack", "node/tests/types/packed"),
-        Check::new("cargo-install", "e2e/packaging/cargo-install"),
-        Check::new(
-            "rust-paths",
-            "cargo build --quiet --workspace --lib --features flower-released-paths/check",
-        ),
-    ]
-}
-
-/// Builds with tools from Debian, which need root.
-pub fn platforms() -> Vec<Check> {
-    vec![
-        Check::new("dockerfile", "e2e/packaging/dockerfile"),
-        Check::new("arm64", "e2e/packaging/arm64"),
-    ]
+/// Runs a packaging script that installs Debian packages.
+pub async fn as_root(context: &Context, script: &str) -> Result<String> {
+    context.require_kubernetes()?;
+    execute(script).await
 }
 
 /// Checks those files of a release that need no cluster.
-pub async fn release_files(folder: &Path) -> Result<String> {
-    let printed = run(root().join("e2e/packaging/release-files"), &[folder]).await?;
+pub async fn release_files(context: &Context) -> Result<String> {
+    let script = root().join("e2e/packaging/release-files");
+    let printed = run(script, &[context.release().await?]).await?;
     Ok(printed.trim().to_owned())
 }
 
-/// The long searches of `--all`. They run beside the cluster tests, at the lowest priority.
-pub fn searches(seed: u32) -> Vec<Check> {
-    let nice = "nice -n 19";
-    let steps = format!("FLOWER_DIFFERENTIAL_STEPS=100000 FLOWER_DIFFERENTIAL_FIRST_SEED={seed}");
-    vec![
-        Check::new(
-            "simulation",
-            format!("{nice} {SIMULATE} --seed {seed} --budget 1800"),
-        ),
-        Check::new(
-            "injected_bugs",
-            format!("{nice} {TEST} --test it campaign::feature_checkers -- --ignored"),
-        ),
-        Check::new(
-            "moves",
-            format!("JOB_FIRST_SEED={seed} JOB_SEEDS=25 {nice} {TEST} --test it jobs::tenants::"),
-        ),
-        Check::new(
-            "differential",
-            format!("{steps} {nice} {TEST} --test it differential::"),
-        ),
-        Check::new(
-            "power_cut",
-            format!("FLOWER_POWER_CUTS=12000 {nice} {TEST} --test it power_cut::"),
-        ),
-        Check::new(
-            "sanitizer",
-            format!("{nice} e2e/fuzz/sanitized test --quiet --tests"),
-        ),
-        Check::new("fuzzing", format!("{nice} e2e/fuzz/run 60")),
-    ]
+/// Checks that `down` leaves nothing behind.
+pub async fn leftovers(context: &Context) -> Result<String> {
+    kubernetes_programs(context).await?;
+    ensure!(
+        !context.paths.state().exists(),
+        Unavailable("a cluster is up; run `cargo e2e down` first".into())
+    );
+    crate::leftovers::check(&context.paths).await
 }
 
 /// The lines with figures, without the dots that the test runner prints before them.
-fn figures(printed: &str) -> String {
+pub fn figures(printed: &str) -> String {
     let lines = printed
         .lines()
         .filter(|line| FIGURES.iter().any(|phrase| line.contains(phrase)));
-    let lines: Vec<_> = lines.map(|line| line.trim_start_matches('.')).collect();
+    let lines: Vec<_> = lines
+        .map(|line| line.trim_start_matches([' ', '.']))
+        .collect();
     lines.join("\n")
 }
 

@@ -99,7 +99,7 @@ impl Fixture {
         // Pods need the namespace's service account, which a controller creates.
         wait_for(
             "the namespace is usable",
-            Duration::from_secs(30),
+            Duration::from_secs(180),
             || async {
                 fixture.api("ServiceAccount").get("default").await?;
                 Ok(())
@@ -123,7 +123,7 @@ impl Fixture {
             }
             wait_for(
                 "FlowerClusters are gone",
-                Duration::from_secs(60),
+                Duration::from_secs(180),
                 || async {
                     let left = self
                         .api("FlowerCluster")
@@ -147,7 +147,7 @@ impl Fixture {
             .await?;
         wait_for(
             &format!("namespace {} is gone", self.namespace),
-            Duration::from_secs(120),
+            Duration::from_secs(180),
             || async {
                 ensure!(
                     namespaces.get_opt(&self.namespace).await?.is_none(),

@@ -11,10 +11,18 @@ use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::{Flower, report};
 use crate::paths::target;
 
+/// Removes the folder of a test's earlier failure, which could pass for the result of this run.
+pub fn clear(test: &str) {
+    let _ = std::fs::remove_dir_all(folder(test));
+}
+
+fn folder(test: &str) -> PathBuf {
+    target().join("e2e-failures").join(test)
+}
+
 /// Writes the folder. An item that cannot be fetched is replaced by its error.
 pub async fn collect(fixture: &Fixture, test: &str, error: &anyhow::Error) -> Result<PathBuf> {
-    let folder = target().join("e2e-failures").join(test);
-    let _ = std::fs::remove_dir_all(&folder);
+    let folder = folder(test);
     std::fs::create_dir_all(&folder)?;
     std::fs::write(folder.join("error.txt"), format!("{error:#}\n"))?;
     let save = |name: String, args: Vec<String>| {

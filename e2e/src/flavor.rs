@@ -79,7 +79,7 @@ impl Flavor {
         cargo
             .args(["build", "--locked", "--bins"])
             .current_dir(self.source());
-        let binaries = match self {
+        match self {
             Self::Release => {
                 // Features of the other workspace members would enable the test hooks.
                 cargo.env_remove("CARGO_RESOLVER_FEATURE_UNIFICATION");
@@ -87,29 +87,31 @@ impl Flavor {
                     .args(RELEASE)
                     .args(crate::pgo::optimized())
                     .args(RELEASED_PACKAGES);
-                target().join("release")
+                show(cargo).await?;
+                let binaries = target().join("release");
+                check_hooks(&binaries, false).await?;
+                Ok(binaries)
             }
             Self::Test => {
-                // The same selection as the unit tests, so that the build is shared.
-                cargo.arg("--workspace");
-                target().join("debug")
+                crate::build::programs().await?;
+                let binaries = target().join("debug");
+                // Proves that the release check would find the hooks.
+                check_hooks(&binaries, true).await?;
+                Ok(binaries)
             }
             Self::Previous(commit) => {
                 check_out(commit, &self.source()).await?;
                 cargo.env("RUSTFLAGS", "--cfg tokio_unstable");
+                // As in this version's debug build, to save time.
+                cargo.env("CARGO_PROFILE_DEV_DEBUG", "false");
+                cargo.env("CARGO_PROFILE_DEV_LTO", "off");
+                cargo.env("CARGO_INCREMENTAL", "0");
                 cargo.args(["-p", "flower-node", "-p", "flower-operator"]);
                 cargo.args(["--target-dir", "target"]);
-                self.source().join("target/debug")
+                show(cargo).await?;
+                Ok(self.source().join("target/debug"))
             }
-        };
-        show(cargo).await?;
-        match self {
-            Self::Release => check_hooks(&binaries, false).await?,
-            // Proves that the release check would find the hooks.
-            Self::Test => check_hooks(&binaries, true).await?,
-            Self::Previous(_) => {}
         }
-        Ok(binaries)
     }
 }
 

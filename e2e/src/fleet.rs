@@ -9,13 +9,13 @@ use jiff::Timestamp;
 use serde::Serialize;
 use serde_json::{Value, json};
 
+use crate::audit;
 use crate::cluster::{Cluster, Fixture};
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE, install};
 use crate::flavor::Flavor;
 use crate::flower::Flower;
 use crate::paths::{Paths, root};
 use crate::progress::{heading, note, step};
-use crate::tests::rbac;
 
 /// The command's options.
 #[derive(clap::Args)]
@@ -205,11 +205,9 @@ async fn wait_for_rest(cluster: &Cluster) -> Result<()> {
 
 /// The operator's requests in the period of [`REST`] that began at `from`.
 async fn requests(cluster: &Cluster, from: Timestamp) -> Result<Vec<Value>> {
-    let account = rbac::account(cluster).await?;
-    let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");
-    let mut events = rbac::events_since(cluster, &user, from)?;
+    let mut events = audit::requests(cluster, from).await?;
     let end = from.checked_add(REST)?;
-    events.retain(|event| rbac::time(event).is_ok_and(|at| at < end));
+    events.retain(|event| audit::time(event).is_ok_and(|at| at < end));
     Ok(events)
 }
 

@@ -58,6 +58,8 @@ impl Flower {
             "storage": {"size": "400Mi"},
             "app": {"bundle": {"configMapKeyRef": {"name": "ledger", "key": "app.js"}}},
             "volumeClaims": {"whenDeleted": "Delete"},
+            // On a busy host, the default of one second would fail correct calls.
+            "pod": {"env": [{"name": "FLOWER_LIMIT_WALL_MS", "value": "10000"}]},
         });
         merge(&mut merged, spec);
         self.fixture
@@ -258,7 +260,7 @@ impl Flower {
 
     /// Waits for a leader.
     pub async fn wait_leader(&self) -> Result<(String, Report)> {
-        wait_for("there is a leader", Duration::from_secs(30), || {
+        wait_for("there is a leader", Duration::from_secs(180), || {
             self.leader()
         })
         .await

@@ -9,10 +9,13 @@ use clap::{Parser, Subcommand};
 use crate::paths::Paths;
 
 mod agent;
+mod audit;
 mod bench;
+mod build;
 mod charts;
 mod checks;
 mod cluster;
+mod cluster_tests;
 mod collect;
 mod deploy;
 mod dist;
@@ -20,12 +23,14 @@ mod down;
 mod flavor;
 mod fleet;
 mod flower;
+mod golden;
 mod host;
 mod http;
 mod image;
 mod kube;
 mod leftovers;
 mod net;
+mod parts;
 mod paths;
 mod pgo;
 mod process;
@@ -33,6 +38,7 @@ mod programs;
 mod progress;
 mod report;
 mod run;
+mod rust_tests;
 mod s3;
 mod status;
 mod steady;
@@ -67,13 +73,7 @@ enum Command {
     /// Build the files of a release into `target/dist`
     Dist(dist::Options),
     /// Run the checks and the cluster tests; starts the local cluster if needed
-    Test {
-        /// List the cluster tests and exit
-        #[arg(long)]
-        list: bool,
-        #[command(flatten)]
-        options: suite::Options,
-    },
+    Test(suite::Options),
     /// Benchmark a release build beside PostgreSQL, etcd and Redis; needs no Kubernetes
     Bench(bench::Options),
     /// Benchmark the operator with 1,000 FlowerClusters and 10,000 FlowerPartitions
@@ -128,17 +128,7 @@ async fn execute(command: Command) -> Result<ExitCode> {
             }
         }
         Command::Dist(options) => dist::execute(&paths, &options).await?,
-        Command::Test { list: true, .. } => {
-            for test in tests::ALL {
-                println!(
-                    "{:<26}{:<9}{}",
-                    test.name,
-                    if test.in_ci { "default" } else { "--all" },
-                    test.description
-                );
-            }
-        }
-        Command::Test { options, .. } => {
+        Command::Test(options) => {
             let passed = suite::run(&paths, &options).await?;
             return Ok(if passed {
                 ExitCode::SUCCESS

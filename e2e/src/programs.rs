@@ -1,14 +1,22 @@
-//! The Kubernetes programs, built once from pinned Go modules into a cache.
+//! The Kubernetes programs, installed from conda-forge or built from pinned Go modules into a cache.
 //! `FLOWER_KUBE_BIN` may name a folder that already has them.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
 
+use crate::host::on_path;
 use crate::paths::{program_cache, root, target};
 use crate::progress::{note, step};
-use crate::run::run_in;
+use crate::run::{run, run_in};
+
+/// The version of conda-forge's Kubernetes packages.
+const PACKAGED: &str = "1.34.3";
+
+/// Held while a program is added, because checks that run side by side may need the same one.
+static CACHE: Mutex<()> = Mutex::const_new(());
 
 /// A Go module under `e2e/kube/` and the programs built from it.
 struct Module {
@@ -67,11 +75,10 @@ const MODULES: &[Module] = &[
 
 /// Where a program is, or will be once it is built.
 pub fn path(program: &str) -> Result<PathBuf> {
-    if let Some(given) = std::env::var_os("FLOWER_KUBE_BIN") {
-        let path = Path::new(&given).join(program);
-        if path.exists() {
-            return Ok(path);
-        }
+    let given = std::env::var_os("FLOWER_KUBE_BIN").map(PathBuf::from);
+    let folders = given.into_iter().chain([package_prefix().join("bin")]);
+    if let Some(found) = folders.map(|bin| bin.join(program)).find(|it| it.exists()) {
+        return Ok(found);
     }
     let module = MODULES
         .iter()
@@ -83,13 +90,37 @@ pub fn path(program: &str) -> Result<PathBuf> {
         .join(program))
 }
 
-/// Builds the missing programs, except the firewall, which only one test needs.
+fn package_prefix() -> PathBuf {
+    program_cache().join(format!("kubernetes-{PACKAGED}-packages"))
+}
+
+/// Installs or builds the missing programs, except the firewall, which only one test needs.
 pub async fn build_missing() -> Result<()> {
+    if let Err(why) = install_packages().await {
+        note(&format!(
+            "cannot install Kubernetes, so it is built: {why:#}"
+        ));
+    }
     build_if(|program| program != "kube-router").await
+}
+
+/// Installs Kubernetes itself from conda-forge, which saves most of the build.
+async fn install_packages() -> Result<()> {
+    let _turn = CACHE.lock().await;
+    if path("kubelet")?.exists() || !on_path("micromamba") {
+        return Ok(());
+    }
+    let prefix = package_prefix().display().to_string();
+    let packages = ["server", "node", "client"].map(|one| format!("kubernetes-{one}={PACKAGED}"));
+    let mut args = vec!["create", "-y", "-q", "-p", &prefix, "-c", "conda-forge"];
+    args.extend(packages.iter().map(String::as_str));
+    step("installing Kubernetes", run("micromamba", &args)).await?;
+    Ok(())
 }
 
 /// Builds the missing programs that `wanted` accepts.
 pub async fn build_if(wanted: impl Fn(&str) -> bool) -> Result<()> {
+    let _turn = CACHE.lock().await;
     let mut missing = Vec::new();
     for module in MODULES {
         for (program, package) in module.programs {

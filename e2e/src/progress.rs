@@ -1,15 +1,39 @@
 //! Progress output: the current step, and how long each step took.
 
 use std::io::IsTerminal as _;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
+
+/// The spinners of the running steps.
+static SPINNERS: LazyLock<MultiProgress> = LazyLock::new(MultiProgress::new);
+
+tokio::task_local! {
+    /// The name of the current test.
+    static TEST: &'static str;
+}
+
+/// Runs a test with its name before each of its lines, because those of others come between them.
+pub async fn within<T>(test: &'static str, work: impl Future<Output = T>) -> T {
+    TEST.scope(test, work).await
+}
+
+fn labelled(text: &str) -> String {
+    TEST.try_with(|test| format!("{test}: {text}"))
+        .unwrap_or_else(|_| text.to_owned())
+}
+
+fn print(line: &str) {
+    SPINNERS.suspend(|| eprintln!("{line}"));
+}
 
 /// Runs one step, showing its progress and its result.
 pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
     let start = Instant::now();
-    let bar = std::io::stderr().is_terminal().then(|| spinner(name));
+    let name = labelled(name);
+    let bar = std::io::stderr().is_terminal().then(|| spinner(&name));
     tokio::pin!(work);
     let mut beat = tokio::time::interval_at(
         tokio::time::Instant::now() + Duration::from_secs(2),
@@ -27,12 +51,12 @@ pub async fn step<T>(name: &str, work: impl Future<Output = Result<T>>) -> Resul
         bar.finish_and_clear();
     }
     let mark = if result.is_ok() { "✓" } else { "✗" };
-    eprintln!("  {mark} {name} ({})", seconds(start.elapsed()));
+    print(&format!("  {mark} {name} ({})", seconds(start.elapsed())));
     result
 }
 
 fn spinner(name: &str) -> ProgressBar {
-    let bar = ProgressBar::new_spinner().with_message(name.to_owned());
+    let bar = SPINNERS.add(ProgressBar::new_spinner().with_message(name.to_owned()));
     if let Ok(style) = ProgressStyle::with_template("  {spinner} {msg} ({elapsed})") {
         bar.set_style(style);
     }
@@ -42,12 +66,12 @@ fn spinner(name: &str) -> ProgressBar {
 
 /// A heading above a group of steps.
 pub fn heading(text: &str) {
-    eprintln!("{text}");
+    print(text);
 }
 
 /// A line that belongs to the step before it.
 pub fn note(text: &str) {
-    eprintln!("    {text}");
+    print(&format!("    {}", labelled(text)));
 }
 
 /// Formats a duration.

@@ -1,14 +1,14 @@
 //! The results of a test run, as the final table and as a file.
 
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use serde::Serialize;
 use tokio::process::Command;
 
 use crate::paths::{root, target};
-use crate::progress::seconds;
+use crate::progress::{note, seconds, step};
 use crate::run::output;
 
 /// The outcome of a check or test.
@@ -37,12 +37,56 @@ pub struct Row {
     pub summary: String,
 }
 
+impl Row {
+    /// Runs a check or test, and shows its progress.
+    pub async fn timed(name: &str, work: impl Future<Output = Result<String>>) -> Self {
+        let start = Instant::now();
+        let (outcome, summary) = match step(name, work).await {
+            Ok(summary) => (Outcome::Passed, summary),
+            Err(error) if error.is::<Unavailable>() => (Outcome::Skipped, error.to_string()),
+            Err(error) => (Outcome::Failed, format!("{error:#}")),
+        };
+        if !summary.is_empty() {
+            note(&summary);
+        }
+        Self {
+            name: name.to_owned(),
+            outcome,
+            seconds: start.elapsed().as_secs_f64(),
+            summary,
+        }
+    }
+
+    /// A test that was not run.
+    pub fn skipped(name: &str, why: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            outcome: Outcome::Skipped,
+            seconds: 0.0,
+            summary: why.to_owned(),
+        }
+    }
+}
+
+/// The error of a check or test that is skipped because the host lacks something.
+#[derive(Debug)]
+pub struct Unavailable(pub String);
+
+impl std::fmt::Display for Unavailable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Unavailable {}
+
 #[derive(Serialize)]
 struct Report<'a> {
     commit: String,
     /// Whether files differed from the commit.
     changed: bool,
     all: bool,
+    parts: &'a [&'a str],
     filter: &'a [String],
     rows: &'a [Row],
 }
@@ -51,11 +95,12 @@ struct Report<'a> {
 ///
 /// # Errors
 /// When the file cannot be written.
-pub async fn write(rows: &[Row], all: bool, filter: &[String]) -> Result<PathBuf> {
+pub async fn write(rows: &[Row], all: bool, parts: &[&str], filter: &[String]) -> Result<PathBuf> {
     let report = Report {
         commit: git(&["rev-parse", "HEAD"]).await,
         changed: !git(&["status", "--porcelain"]).await.is_empty(),
         all,
+        parts,
         filter,
         rows,
     };
@@ -72,8 +117,11 @@ async fn git(args: &[&str]) -> String {
     printed.map_or_else(|_| "unknown".to_owned(), |text| text.trim().to_owned())
 }
 
-/// Prints the table and the closing line; true when nothing failed.
+/// Prints the failures, the table and the counts; true when nothing failed.
 pub fn table(rows: &[Row]) -> bool {
+    for row in rows.iter().filter(|row| row.outcome == Outcome::Failed) {
+        println!("\n{} failed: {}", row.name, row.summary);
+    }
     println!();
     let width = rows.iter().map(|row| row.name.len()).max().unwrap_or(0);
     for row in rows {

@@ -2,7 +2,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 
 use anyhow::{Context, Result, bail};
 use tokio::io::AsyncWriteExt as _;
@@ -61,8 +61,8 @@ pub async fn show(mut command: Command) -> Result<()> {
     Ok(())
 }
 
-/// Runs a prepared command to completion.
-pub async fn output(mut command: Command, input: Option<&str>) -> Result<String> {
+/// Runs a prepared command to completion, whatever its exit status.
+pub async fn capture(mut command: Command, input: Option<&str>) -> Result<Output> {
     let shown = shown(&command);
     for name in package_variables() {
         command.env_remove(name);
@@ -85,10 +85,16 @@ pub async fn output(mut command: Command, input: Option<&str>) -> Result<String>
             .await
             .with_context(|| format!("writing to {shown}"))?;
     }
-    let output = child
+    child
         .wait_with_output()
         .await
-        .with_context(|| format!("running {shown}"))?;
+        .with_context(|| format!("running {shown}"))
+}
+
+/// Runs a prepared command, which must succeed, and returns its standard output.
+pub async fn output(command: Command, input: Option<&str>) -> Result<String> {
+    let shown = shown(&command);
+    let output = capture(command, input).await?;
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     if !output.status.success() {
         // Tests print failure details to standard output, and only a summary to standard error.
@@ -119,8 +125,8 @@ fn shown(command: &Command) -> String {
     let words = std::iter::once(command.get_program()).chain(command.get_args());
     let line: Vec<_> = words.map(|word| word.to_string_lossy()).collect();
     let line = line.join(" ");
-    if line.chars().count() > 200 {
-        format!("{}…", line.chars().take(200).collect::<String>())
+    if line.chars().count() > 400 {
+        format!("{}…", line.chars().take(400).collect::<String>())
     } else {
         line
     }

@@ -1,6 +1,7 @@
 //! S3 servers for backup tests. They listen on the test cluster's bridge and check signatures.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, ensure};
@@ -23,10 +24,11 @@ use crate::host::on_path;
 use crate::net::GATEWAY;
 use crate::paths::program_cache;
 use crate::progress::wait_for;
+use crate::report::Unavailable;
 use crate::run::{run, run_with_input};
-use crate::tests::Unavailable;
 
-const PORT: u16 = 18_330;
+/// The port of the next server. Tests that run side by side each have their own.
+static NEXT_PORT: AtomicU16 = AtomicU16::new(18_340);
 const BUCKET: &str = "backups";
 const ACCESS_KEY: &str = "flower-e2e";
 /// SeaweedFS's internal services stay on loopback.
@@ -41,6 +43,7 @@ pub struct S3 {
     weed: Option<PathBuf>,
     process: Option<Child>,
     tasks: JoinSet<()>,
+    port: u16,
     secret_key: String,
     /// While true, s3s-fs does not respond to uploads of group 0's snapshots.
     stall: watch::Sender<bool>,
@@ -70,6 +73,7 @@ impl S3 {
             process: None,
             tasks: JoinSet::new(),
             stall: watch::Sender::new(false),
+            port: NEXT_PORT.fetch_add(1, Ordering::Relaxed),
             secret_key: uuid::Uuid::new_v4().simple().to_string(),
             folder: tempfile::tempdir()?,
         };
@@ -87,7 +91,7 @@ impl S3 {
             "the S3 server listens",
             Duration::from_secs(120),
             || async {
-                TcpStream::connect((GATEWAY, PORT)).await?;
+                TcpStream::connect((GATEWAY, self.port)).await?;
                 Ok(())
             },
         )
@@ -122,7 +126,26 @@ impl S3 {
 
     /// Creates a Secret with the credentials, and returns a `store` for a FlowerCluster.
     pub async fn store(&self, fixture: &Fixture) -> Result<Value> {
-        store(fixture, "s3", &self.secret_key).await
+        self.store_with(fixture, "s3", &self.secret_key).await
+    }
+
+    /// Like [`S3::store`], with a given Secret name and secret key.
+    pub async fn store_with(
+        &self,
+        fixture: &Fixture,
+        secret: &str,
+        secret_key: &str,
+    ) -> Result<Value> {
+        let object = json!({
+            "apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret},
+            "stringData": {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key},
+        });
+        fixture.apply(&object).await?;
+        Ok(json!({
+            "url": format!("s3://{BUCKET}/flower"),
+            "endpoint": format!("http://{GATEWAY}:{}", self.port),
+            "secretName": secret,
+        }))
     }
 
     async fn serve(&mut self) -> Result<()> {
@@ -143,7 +166,7 @@ impl S3 {
                 Service::call(&s3, request).await
             }
         });
-        let listener = TcpListener::bind((GATEWAY, PORT)).await?;
+        let listener = TcpListener::bind((GATEWAY, self.port)).await?;
         self.tasks.spawn(async move {
             let mut connections = JoinSet::new();
             while let Ok((socket, _)) = listener.accept().await {
@@ -170,7 +193,10 @@ impl S3 {
         Command::new(weed)
             .arg("-logtostderr")
             .args(WEED_FLAGS.split(' '))
-            .args([format!("-s3.ip.bind={GATEWAY}"), format!("-s3.port={PORT}")])
+            .args([
+                format!("-s3.ip.bind={GATEWAY}"),
+                format!("-s3.port={}", self.port),
+            ])
             .env_clear()
             .current_dir(folder)
             .stdout(log.try_clone()?)
@@ -179,20 +205,6 @@ impl S3 {
             .spawn()
             .context("starting SeaweedFS")
     }
-}
-
-/// Like [`S3::store`], with a given Secret name and secret key.
-pub async fn store(fixture: &Fixture, secret: &str, secret_key: &str) -> Result<Value> {
-    let object = json!({
-        "apiVersion": "v1", "kind": "Secret", "metadata": {"name": secret},
-        "stringData": {"AWS_ACCESS_KEY_ID": ACCESS_KEY, "AWS_SECRET_ACCESS_KEY": secret_key},
-    });
-    fixture.apply(&object).await?;
-    Ok(json!({
-        "url": format!("s3://{BUCKET}/flower"),
-        "endpoint": format!("http://{GATEWAY}:{PORT}"),
-        "secretName": secret,
-    }))
 }
 
 async fn find_weed() -> Result<PathBuf> {
@@ -206,7 +218,7 @@ async fn find_weed() -> Result<PathBuf> {
     }
     ensure!(
         on_path("micromamba"),
-        Unavailable("needs weed, or micromamba to install it")
+        Unavailable("needs weed, or micromamba to install it".into())
     );
     let into = prefix.display().to_string();
     run(

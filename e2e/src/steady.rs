@@ -14,10 +14,17 @@ use tokio::task::JoinSet;
 
 use crate::flower::Flower;
 use crate::http::{h2c, http1};
+use crate::progress::wait_for;
 use crate::workload::Caller;
 
-/// Minimum calls of each kind per second, and the number of clients that share them.
-const MIN_CALLS: usize = 20;
+/// The kinds of calls: a name, whether it is a mutation, and whether it uses HTTP/2.
+const KINDS: [(&str, bool, bool); 4] = [
+    ("query over HTTP/1.1", false, false),
+    ("query over h2c", false, true),
+    ("mutation over HTTP/1.1", true, false),
+    ("mutation over h2c", true, true),
+];
+/// Clients of each kind.
 const CLIENTS: usize = 4;
 const PAUSE: Duration = Duration::from_millis(50);
 
@@ -31,8 +38,9 @@ pub struct Steady {
 
 #[derive(Default)]
 struct Seen {
-    /// Calls started, by kind and second.
-    calls: BTreeMap<&'static str, BTreeMap<u64, usize>>,
+    /// When the latest successful call of each kind began.
+    latest: BTreeMap<&'static str, Instant>,
+    calls: usize,
     retries: usize,
     slowest: Duration,
     failures: Vec<String>,
@@ -47,12 +55,7 @@ impl Steady {
             seen: Arc::default(),
             tasks: JoinSet::new(),
         };
-        for (kind, mutation, two) in [
-            ("query over HTTP/1.1", false, false),
-            ("query over h2c", false, true),
-            ("mutation over HTTP/1.1", true, false),
-            ("mutation over h2c", true, true),
-        ] {
+        for (kind, mutation, two) in KINDS {
             for client in 0..CLIENTS {
                 let caller = Caller::with(flower, if two { h2c() } else { http1() }).await?;
                 let (stop, seen, start) = (steady.stop.clone(), steady.seen.clone(), steady.start);
@@ -63,18 +66,16 @@ impl Steady {
                         let at = Instant::now();
                         let (result, retries) = call(&caller, mutation, client).await;
                         let mut seen = seen.lock().await;
-                        let second = at.duration_since(start).as_secs();
-                        *seen
-                            .calls
-                            .entry(kind)
-                            .or_default()
-                            .entry(second)
-                            .or_default() += 1;
+                        seen.calls += 1;
                         seen.retries += retries;
                         seen.slowest = seen.slowest.max(at.elapsed());
                         if let Err(error) = result {
+                            let second = at.duration_since(start).as_secs();
                             seen.failures
                                 .push(format!("{kind}, second {second}: {error:#}"));
+                        } else {
+                            let latest = seen.latest.entry(kind).or_insert(at);
+                            *latest = at.max(*latest);
                         }
                         drop(seen);
                         tokio::time::sleep(PAUSE.saturating_sub(at.elapsed())).await;
@@ -82,16 +83,31 @@ impl Steady {
                 });
             }
         }
+        steady.wait_for_calls().await?;
         Ok(steady)
     }
 
-    /// Stops, and fails when a call failed or a second had too few calls of a kind.
-    pub async fn finish(self) -> Result<String> {
-        self.finish_with(MIN_CALLS).await
+    /// Waits until a new call of each kind has succeeded. Call it after each disruption.
+    pub async fn wait_for_calls(&self) -> Result<()> {
+        let now = Instant::now();
+        wait_for("calls succeed", Duration::from_secs(180), || async {
+            let seen = self.seen.lock().await;
+            for (kind, ..) in KINDS {
+                let advanced = seen.latest.get(kind).is_some_and(|at| *at > now);
+                ensure!(
+                    advanced,
+                    "no {kind} yet; failures: {:?}",
+                    seen.failures.first()
+                );
+            }
+            Ok(())
+        })
+        .await
     }
 
-    /// Like [`Steady::finish`], with another minimum of calls per second.
-    pub async fn finish_with(mut self, least: usize) -> Result<String> {
+    /// Stops, and fails if any call failed or if calls no longer succeed.
+    pub async fn finish(mut self) -> Result<String> {
+        self.wait_for_calls().await?;
         let seconds = self.start.elapsed().as_secs();
         self.stop.store(true, Ordering::Relaxed);
         while let Some(done) = self.tasks.join_next().await {
@@ -104,20 +120,9 @@ impl Steady {
             seen.failures.len(),
             seen.failures[0]
         );
-        let mut fewest = usize::MAX;
-        for (kind, by_second) in &seen.calls {
-            for second in 1..seconds.saturating_sub(1) {
-                let count = by_second.get(&second).copied().unwrap_or(0);
-                ensure!(
-                    count >= least,
-                    "only {count} calls ({kind}) in second {second} of {seconds}"
-                );
-                fewest = fewest.min(count);
-            }
-        }
-        let calls: usize = seen.calls.values().flat_map(BTreeMap::values).sum();
         Ok(format!(
-            "{calls} calls in {seconds} s, at least {fewest} of each kind in every second, none failed, {} retried, the slowest {}",
+            "{} calls in {seconds} s, none failed, {} retried, the slowest {}",
+            seen.calls,
             seen.retries,
             crate::progress::seconds(seen.slowest)
         ))

@@ -1,4 +1,5 @@
-//! The cluster tests, one per file. Each has its own namespace and returns a summary.
+//! The cluster tests, one per file. Each gets a namespace and returns a summary.
+//! [`crate::parts`] lists them.
 
 use anyhow::Result;
 use futures::future::BoxFuture;
@@ -6,89 +7,77 @@ use futures::future::BoxFuture;
 use crate::cluster::Fixture;
 use crate::flavor::Flavor;
 
-mod admission;
-mod adoption;
-mod app_rollback;
-mod auto_restore;
-mod backup;
-mod bad_image;
-mod capacity;
-mod cel;
+pub mod admission;
+pub mod adoption;
+pub mod app_rollback;
+pub mod auto_restore;
+pub mod backup;
+pub mod bad_image;
+pub mod capacity;
+pub mod cel;
 mod conditions;
-mod copied;
-mod cordon;
-mod derived;
-mod dns_outage;
-mod drained;
-mod end_users;
-mod etcd_restored;
-mod expose;
-mod faults;
-mod gitops;
-mod group_faults;
-mod groups;
-mod grows;
-mod helm_test;
-mod hibernation;
-mod image_rollback;
-mod large_bundle;
-mod leader_killed;
-mod loaded;
-mod memory;
-mod metrics;
-mod misconfigured;
-mod network_policy;
-mod node_lost;
+pub mod copied;
+pub mod cordon;
+pub mod derived;
+pub mod dns_outage;
+pub mod drained;
+pub mod end_users;
+pub mod etcd_restored;
+pub mod expose;
+pub mod faults;
+pub mod garden;
+pub mod gitops;
+pub mod group_faults;
+pub mod groups;
+pub mod grows;
+pub mod helm_test;
+pub mod hibernation;
+pub mod image_rollback;
+pub mod large_bundle;
+pub mod leader_killed;
+pub mod loaded;
+pub mod memory;
+pub mod metrics;
+pub mod misconfigured;
+pub mod network_policy;
+pub mod no_registry;
+pub mod node_lost;
 mod oom;
-mod operator_killed;
-mod operator_memory;
-mod operator_quiet;
-mod ownership;
-mod plugin;
-mod quarter_hour;
+pub mod operator_killed;
+pub mod operator_memory;
+pub mod operator_quiet;
+pub mod ownership;
+pub mod plugin;
+pub mod quarter_hour;
 pub mod rbac;
-mod rebalancing;
-mod recover;
-mod refusals;
+pub mod rebalancing;
+pub mod recover;
+pub mod refusals;
 pub mod release;
-mod restarts;
-mod scales;
-mod secrets;
-mod set_deleted;
-mod shrinks;
-mod storage_full;
-mod tenant_restore;
-mod tenants;
-mod tls;
-mod tracker;
-mod upgrade;
-mod volume_lost;
-mod volume_wiped;
-mod watched;
+pub mod restarts;
+pub mod scales;
+pub mod secrets;
+pub mod set_deleted;
+pub mod shrinks;
+pub mod storage_full;
+pub mod tenant_restore;
+pub mod tenants;
+pub mod tls;
+pub mod tracker;
+pub mod upgrade;
+pub mod volume_lost;
+pub mod volume_wiped;
+pub mod watched;
 
 /// One test on the real cluster.
 pub struct Test {
     /// Its name, which also names its namespace and its failure folder.
     pub name: &'static str,
-    /// Whether it runs without `--all`.
-    pub in_ci: bool,
     /// The behavior that it verifies.
     pub description: &'static str,
     /// Runs it and returns a summary.
     pub run: fn(Fixture) -> BoxFuture<'static, Result<String>>,
 }
-
-/// The error of a test that is skipped because an optional program is missing.
-#[derive(Debug)]
-pub struct Unavailable(pub &'static str);
-
-impl std::fmt::Display for Unavailable {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-impl std::error::Error for Unavailable {}
 
 /// The build of Flower that a test installs.
 #[derive(PartialEq, Eq)]
@@ -113,89 +102,3 @@ impl Test {
         }
     }
 }
-
-/// All tests, in the order in which they run.
-pub const ALL: &[Test] = &[
-    grows::TEST,
-    quarter_hour::TEST,
-    leader_killed::TEST,
-    volume_lost::FOLLOWER,
-    volume_lost::LEADER,
-    volume_wiped::TEST,
-    metrics::TEST,
-    cel::TEST,
-    helm_test::TEST,
-    refusals::TEST,
-    storage_full::TEST,
-    bad_image::TEST,
-    image_rollback::TEST,
-    large_bundle::TEST,
-    expose::TEST,
-    adoption::TEST,
-    ownership::TEST,
-    admission::QUOTA,
-    admission::UID_RANGE,
-    copied::TEST,
-    operator_killed::ONE,
-    set_deleted::TEST,
-    scales::TEST,
-    restarts::TEST,
-    watched::TEST,
-    groups::TEST,
-    group_faults::TEST,
-    tenants::TEST,
-    rebalancing::TEST,
-    shrinks::SHRINKS,
-    shrinks::AUTOSCALING,
-    tenant_restore::TEST,
-    app_rollback::TEST,
-    gitops::TEST,
-    hibernation::TEST,
-    network_policy::TEST,
-    tls::SWITCH,
-    tls::ROTATION,
-    backup::S3S,
-    backup::SEAWEEDFS,
-    auto_restore::TEST,
-    misconfigured::TEST,
-    plugin::TEST,
-    end_users::TEST,
-    tracker::TEST,
-    derived::REPLACED,
-    derived::BUILT,
-    capacity::resize::TEST,
-    capacity::volumes::TEST,
-    capacity::catch_up::TEST,
-    capacity::returning::TEST,
-    capacity::compaction::TEST,
-    capacity::conversion::TEST,
-    capacity::resize::SHRINK,
-    capacity::forecast::TEST,
-    memory::TEST,
-    cordon::TEST,
-    drained::TEST,
-    node_lost::TEMPORARY,
-    node_lost::PERMANENT,
-    operator_killed::GROWING,
-    operator_killed::CHANGING,
-    operator_quiet::TEST,
-    operator_memory::TEST,
-    rbac::TEST,
-    loaded::TEST,
-    secrets::TEST,
-    faults::TWO_KILLED,
-    faults::ALL_KILLED,
-    faults::RESTART_LOOPS,
-    faults::LEADER_STOPPED,
-    faults::SLOW_DISK,
-    faults::OPERATORS,
-    faults::API_GONE,
-    dns_outage::TEST,
-    release::CHARTS,
-    release::PLAIN,
-    upgrade::FROM_AE76E98,
-    upgrade::FROM_26CF4D7,
-    recover::VOLUMES,
-    recover::NODES,
-    etcd_restored::TEST,
-];

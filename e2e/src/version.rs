@@ -4,9 +4,9 @@
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use crate::golden::golden;
 use crate::paths::root;
 use crate::run::run_in;
-use crate::suite::golden;
 
 /// The version of the crates, charts, images and npm packages.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

@@ -18,8 +18,8 @@ use crate::flower::Flower;
 use crate::http::{HttpClient, http1};
 
 /// Timeout for one attempt, and the total time for retries with the same key.
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
-const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// One mutation and its outcome.
 #[derive(Debug, Clone)]

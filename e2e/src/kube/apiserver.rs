@@ -11,8 +11,7 @@ use crate::programs;
 use crate::progress::wait_for;
 use crate::run::run;
 
-/// Logs service accounts at Metadata level, and changes to role bindings. The RBAC test reads the
-/// log.
+/// Logs service accounts at Metadata level, for [`crate::audit`].
 const AUDIT_POLICY: &str = "apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
@@ -21,9 +20,6 @@ rules:
   userGroups: [\"system:serviceaccounts:kube-system\"]
 - level: Metadata
   userGroups: [\"system:serviceaccounts\"]
-- level: Metadata
-  verbs: [create, delete, patch, update]
-  resources: [{group: rbac.authorization.k8s.io}]
 - level: None
 ";
 
@@ -77,7 +73,7 @@ pub async fn ready(paths: &Paths) -> Result<()> {
     let config = format!("--kubeconfig={}", paths.kubeconfig("admin").display());
     wait_for(
         "the API server responds",
-        Duration::from_secs(90),
+        Duration::from_secs(180),
         || async {
             check(paths, "etcd")?;
             check(paths, "kube-apiserver")?;

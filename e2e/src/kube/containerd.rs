@@ -16,6 +16,10 @@ use crate::run::run;
 /// The pod sandbox image, which the harness builds.
 pub const PAUSE_IMAGE: &str = "flowerdb.dev/e2e-pause:1";
 
+/// The name of a file that takes the place of the folder with registry settings. Every pull reads
+/// that folder before it connects, and so fails on the node with this name in its error.
+pub const NO_REGISTRY: &str = "no-registry-import-images-instead";
+
 /// Its socket.
 pub fn socket(paths: &Paths, node: Node) -> PathBuf {
     paths
@@ -48,6 +52,9 @@ restrict_oom_score_adj = true
 netns_mounts_under_state_dir = true
 stream_server_address = "127.0.0.1"
 
+[plugins."io.containerd.grpc.v1.cri".registry]
+config_path = "{folder}/{NO_REGISTRY}"
+
 [plugins."io.containerd.grpc.v1.cri".cni]
 bin_dir = "/usr/lib/cni"
 conf_dir = "{folder}/cni"
@@ -73,6 +80,7 @@ Root = "{folder}/runc"
         ],
         files: vec![
             (format!("nodes/{name}/containerd.toml"), config),
+            (format!("nodes/{name}/{NO_REGISTRY}"), String::new()),
             (
                 format!("nodes/{name}/cni/10-flower.conflist"),
                 serde_json::to_string_pretty(&network(&folder, node))?,
@@ -116,7 +124,7 @@ fn network(folder: &Path, node: Node) -> serde_json::Value {
 pub async fn ready(paths: &Paths, node: Node) -> Result<()> {
     wait_for(
         &format!("containerd of {} responds", node.name()),
-        Duration::from_secs(30),
+        Duration::from_secs(180),
         || async {
             check(paths, &format!("containerd-{}", node.name()))?;
             ctr(paths, node, &["version"]).await.map(drop)

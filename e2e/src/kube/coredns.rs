@@ -32,7 +32,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
 
 /// Waits until it has synced the Services and pods.
 pub async fn ready(paths: &Paths) -> Result<()> {
-    wait_for("DNS responds", Duration::from_secs(60), || async {
+    wait_for("DNS responds", Duration::from_secs(180), || async {
         check(paths, "coredns")?;
         crate::http::get(&format!("http://127.0.0.1:{DNS_READY_PORT}/ready"))
             .await

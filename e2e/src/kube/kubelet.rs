@@ -14,6 +14,10 @@ use crate::run::run;
 
 const DEVICE_SOCKET: &str = "device-plugins/kubelet.sock";
 
+/// The CPU weight of all pods together, for each cgroup version: 16 times the default. They stand
+/// in for many machines, and with the weight of one process they miss heartbeats on a busy host.
+const CPU_WEIGHTS: [(&str, &str); 2] = [("cpu.shares", "16384"), ("cpu.weight", "1600")];
+
 /// Starts the kubelet of `node`.
 pub async fn up(paths: &Paths, node: Node) -> Result<()> {
     cgroup(node)?;
@@ -108,6 +112,11 @@ fn cgroup(node: Node) -> Result<()> {
                     .map(|name| format!("+{name}"))
                     .collect();
                 std::fs::write(above.join("cgroup.subtree_control"), all.join(" "))?;
+            }
+        }
+        for (file, weight) in CPU_WEIGHTS {
+            if parent.join(file).exists() {
+                std::fs::write(parent.join(file), weight)?;
             }
         }
     }

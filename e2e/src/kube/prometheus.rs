@@ -36,7 +36,7 @@ pub async fn up(paths: &Paths) -> Result<()> {
         env: Vec::new(),
     };
     start(paths, &daemon).await?;
-    wait_for("Prometheus responds", Duration::from_secs(30), || async {
+    wait_for("Prometheus responds", Duration::from_secs(180), || async {
         check(paths, "prometheus")?;
         crate::http::get(&format!("http://127.0.0.1:{PROMETHEUS_PORT}/-/ready"))
             .await

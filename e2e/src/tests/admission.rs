@@ -20,7 +20,6 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// A pod survives a stale eviction, a respelled quantity and a change above the quota.
 pub const QUOTA: Test = Test {
     name: "quota",
-    in_ci: true,
     description: "a pod survives a stale eviction, a respelled quantity and a change above the quota",
     run: |fixture| Box::pin(quota(fixture)),
 };
@@ -28,7 +27,6 @@ pub const QUOTA: Test = Test {
 /// A UID policy is shown in the status, and pods start with IDs set or omitted.
 pub const UID_RANGE: Test = Test {
     name: "uid-range",
-    in_ci: false,
     description: "a UID policy is shown in the status, and pods start with IDs set or omitted",
     run: |fixture| Box::pin(uid_range(fixture)),
 };

@@ -18,7 +18,6 @@ use crate::workload::Workload;
 /// The `adoption` test.
 pub const TEST: Test = Test {
     name: "adoption",
-    in_ci: true,
     description: "reinstalling the operator's chart restarts no pod, and a recreated FlowerCluster adopts its volumes",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -29,7 +28,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.apply(spec.clone()).await?;
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     let before = pod_restarts(&flower).await?;
 
     helm(
@@ -44,9 +43,9 @@ async fn run(fixture: Fixture) -> Result<String> {
     )
     .await?;
     flower.object().await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     deploy::charts(&fixture.cluster.paths).await?;
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     let after = pod_restarts(&flower).await?;
     ensure!(
         before == after,
@@ -57,7 +56,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let members = member_ids(&flower).await?;
     let volumes = claims(&fixture).await?;
     fixture.delete("FlowerCluster", &flower.name).await?;
-    wait_for("the pods are gone", Duration::from_secs(120), || async {
+    wait_for("the pods are gone", Duration::from_secs(180), || async {
         let left = flower.pods().await?.len();
         ensure!(left == 0, "{left} are left");
         Ok(())
@@ -91,14 +90,18 @@ async fn run(fixture: Fixture) -> Result<String> {
 }
 
 async fn member_ids(flower: &Flower) -> Result<Vec<String>> {
-    wait_for("three members respond", Duration::from_secs(60), || async {
-        let reports = flower.reports().await?;
-        let ids: Vec<_> = reports
-            .values()
-            .filter_map(|report| report.identity.member.map(|id| id.to_string()))
-            .collect();
-        ensure!(ids.len() == 3, "{ids:?}");
-        Ok(ids)
-    })
+    wait_for(
+        "three members respond",
+        Duration::from_secs(180),
+        || async {
+            let reports = flower.reports().await?;
+            let ids: Vec<_> = reports
+                .values()
+                .filter_map(|report| report.identity.member.map(|id| id.to_string()))
+                .collect();
+            ensure!(ids.len() == 3, "{ids:?}");
+            Ok(ids)
+        },
+    )
     .await
 }

@@ -19,7 +19,6 @@ use crate::workload::Caller;
 /// The `app-rollback` test.
 pub const TEST: Test = Test {
     name: "app-rollback",
-    in_ci: false,
     description: "a bundle whose query throws is rolled back from its canary and reaches no other tenant; its successor reaches all, under load and across an operator kill",
     run: |fixture| Box::pin(run(fixture)),
 };

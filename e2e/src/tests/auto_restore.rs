@@ -20,7 +20,6 @@ use crate::workload::Caller;
 /// The test.
 pub const TEST: Test = Test {
     name: "auto-restore",
-    in_ci: false,
     description: "backup.autoRestore holds while the store is down, starts empty, and restores the newest generation after each deletion of the namespace, which fires no alert",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -14,14 +14,13 @@ use super::{
 use crate::cluster::Fixture;
 use crate::flower::{Flower, JOBS};
 use crate::progress::{Ended, step, wait_for};
-use crate::s3::{self, S3};
+use crate::s3::S3;
 use crate::tenant;
 use crate::workload::{Caller, Workload};
 
 /// Against s3s-fs.
 pub const S3S: Test = Test {
     name: "backup-s3s",
-    in_ci: false,
     description: "two groups archive through a failover and a store outage; the namespace is deleted and restored, also to a point in time",
     run: |fixture| Box::pin(async { run(fixture, S3::s3s().await?).await }),
 };
@@ -29,7 +28,6 @@ pub const S3S: Test = Test {
 /// Against SeaweedFS.
 pub const SEAWEEDFS: Test = Test {
     name: "backup-seaweedfs",
-    in_ci: false,
     description: "the same backups and restores against SeaweedFS",
     run: |fixture| Box::pin(async { run(fixture, S3::seaweedfs().await?).await }),
 };
@@ -75,7 +73,11 @@ async fn run(fixture: Fixture, mut server: S3) -> Result<String> {
         "the cluster id was reused"
     );
     let earlier = Flower::new(&fixture, "earlier");
-    step("point-in-time restore", restore_to(&earlier, &id, before)).await?;
+    step(
+        "point-in-time restore",
+        restore_to(&earlier, &server, &id, before),
+    )
+    .await?;
     for (restored, has_mistake) in [(&flower, true), (&earlier, false)] {
         let caller = Caller::of(restored).await?;
         history.verify(&caller).await?;
@@ -179,8 +181,10 @@ async fn archived(flower: &Flower, time: Timestamp) -> Result<()> {
 }
 
 /// Starts with wrong credentials and a time outside the window, and corrects them in turn.
-async fn restore_to(flower: &Flower, source: &str, time: Timestamp) -> Result<()> {
-    let store = s3::store(&flower.fixture, "wrong", "not-the-secret-key").await?;
+async fn restore_to(flower: &Flower, server: &S3, source: &str, time: Timestamp) -> Result<()> {
+    let store = server
+        .store_with(&flower.fixture, "wrong", "not-the-secret-key")
+        .await?;
     let restore = json!({"store": store, "clusterId": source, "time": "2020-01-01T00:00:00Z"});
     let object = json!({
         "apiVersion": "flowerdb.dev/v1alpha1", "kind": "FlowerCluster", "metadata": {"name": flower.name},

@@ -15,7 +15,6 @@ use crate::workload::Workload;
 /// The `bad-image` test.
 pub const TEST: Test = Test {
     name: "bad-image",
-    in_ci: false,
     description: "a missing image stops the rollout at one pod, and a corrected spec resumes it without losing an acknowledged write",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -28,7 +27,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .change(json!({"image": "flowerdb.dev/flower:there-is-none"}))
         .await?;
-    let limit = Duration::from_secs(90);
+    let limit = Duration::from_secs(180);
     let stuck = wait_for("a pod that waits for its image", limit, || async {
         let waiting = waiting(&flower).await?;
         waiting.first().cloned().context("none waits")
@@ -42,14 +41,14 @@ async fn run(fixture: Fixture) -> Result<String> {
         "the rollout went on: {waiting:?} wait for their image"
     );
     flower.change(json!({"image": null})).await?;
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     let history = work.finish().await?;
 
     fixture.get("PodMonitor", &flower.name).await?;
     flower
         .change(json!({"monitoring": {"podMonitor": false}}))
         .await?;
-    wait_for("the PodMonitor to go", Duration::from_secs(60), || async {
+    wait_for("the PodMonitor to go", Duration::from_secs(180), || async {
         let there = fixture.get("PodMonitor", &flower.name).await.is_ok();
         ensure!(!there, "it is still there");
         Ok(())

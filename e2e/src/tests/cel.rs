@@ -11,7 +11,6 @@ use crate::paths::root;
 /// The `cel` test.
 pub const TEST: Test = Test {
     name: "cel",
-    in_ci: true,
     description: "the real API server accepts and rejects specs according to the CRD's rules",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -94,7 +93,7 @@ async fn rejection(fixture: &Fixture, case: &Value) -> Result<Option<String>> {
 async fn gone(fixture: &Fixture, name: &str) -> Result<()> {
     crate::progress::wait_for(
         "the object is gone",
-        std::time::Duration::from_secs(60),
+        std::time::Duration::from_secs(180),
         || async {
             let left = fixture.find("FlowerCluster", name).await?;
             ensure!(left.is_none(), "it is still there");

@@ -12,7 +12,7 @@ use crate::progress::wait_for;
 pub async fn reported(flower: &Flower, kind: &str, reason: &str, text: &str) -> Result<()> {
     wait_for(
         &format!("{kind} reports {reason}"),
-        Duration::from_secs(120),
+        Duration::from_secs(180),
         || async {
             let object = flower.object().await?;
             let found = condition(&object, kind).context("the condition is absent")?;

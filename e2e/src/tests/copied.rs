@@ -19,7 +19,6 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// Copied volumes stay offline until forked, and never affect their source.
 pub const TEST: Test = Test {
     name: "copied",
-    in_ci: true,
     description: "copied volumes stay offline until forked, and never affect their source",
     run: |fixture| Box::pin(run(fixture)),
 };

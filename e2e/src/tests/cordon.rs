@@ -12,7 +12,6 @@ use crate::progress::wait_for;
 /// The `cordon` test.
 pub const TEST: Test = Test {
     name: "cordon",
-    in_ci: false,
     description: "leadership leaves a cordoned node under load, without a restart",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -25,7 +24,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     fixture.cluster.kubectl(&["cordon", &node]).await?;
     let moved = wait_for(
         "a leader on another node",
-        Duration::from_secs(120),
+        Duration::from_secs(180),
         || async {
             let now = node_of(&fixture, &flower.leader().await?.0).await?;
             ensure!(now != node, "it is still on {node}");

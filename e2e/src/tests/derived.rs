@@ -23,7 +23,6 @@ use crate::workload::{Caller, Workload};
 /// The `derived-replaced` test.
 pub const REPLACED: Test = Test {
     name: "derived-replaced",
-    in_ci: false,
     description: "a follower is replaced while derived values propagate; checksums and recomputed cells match",
     run: |fixture| Box::pin(replaced(fixture)),
 };
@@ -31,7 +30,6 @@ pub const REPLACED: Test = Test {
 /// The `derived-built` test.
 pub const BUILT: Test = Test {
     name: "derived-built",
-    in_ci: false,
     description: "the backfill of a changed derived value survives two killed leaders; recomputed cells match",
     run: |fixture| Box::pin(built(fixture)),
 };
@@ -46,7 +44,7 @@ async fn replaced(fixture: Fixture) -> Result<String> {
     let newcomer = flower
         .replaced(&victim, lost, Duration::from_secs(240))
         .await?;
-    flower.ready(Duration::from_secs(60)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     ensure!(
         newcomer.images_received == 1,
         "{} images were received",
@@ -76,7 +74,7 @@ async fn built(fixture: Fixture) -> Result<String> {
         for client in CLIENTS {
             let args = json!({"client": client, "from": from, "count": 250});
             let key = format!("fill-{client}-{from}");
-            wait_for("rows to build over", Duration::from_secs(60), || async {
+            wait_for("rows to build over", Duration::from_secs(180), || async {
                 let response = caller.mutate("fill", &key, &args).await?;
                 ensure!(
                     response.status == 200,
@@ -90,7 +88,7 @@ async fn built(fixture: Fixture) -> Result<String> {
         }
     }
     let work = Workload::start(&flower, 3, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     flower
         .bundle(
             &BOARD
@@ -116,7 +114,7 @@ async fn built(fixture: Fixture) -> Result<String> {
         },
     )
     .await?;
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     let history = work.finish().await?;
     let agreed = agreed(&flower).await?;
     Ok(format!(
@@ -128,7 +126,7 @@ async fn built(fixture: Fixture) -> Result<String> {
 
 /// Waits until all three replicas respond and the leader reports a backfill beyond `done`.
 async fn building(flower: &Flower, done: Option<u64>) -> Result<BuildInfo> {
-    wait_for("a build under way", Duration::from_secs(120), || async {
+    wait_for("a build under way", Duration::from_secs(180), || async {
         let reports = flower.reports().await?;
         ensure!(reports.len() == 3, "{} pods respond", reports.len());
         let (_, report) = flower.leader().await?;
@@ -156,7 +154,7 @@ fn doubled(board: &Value) -> Result<()> {
 /// Checks that all replicas have equal checksums, and that the reference evaluator agrees with an
 /// export.
 pub(super) async fn agreed(flower: &Flower) -> Result<String> {
-    let checksum = wait_for("equal states", Duration::from_secs(60), || async {
+    let checksum = wait_for("equal states", Duration::from_secs(180), || async {
         let reports = flower.reports().await?;
         ensure!(reports.len() == 3, "{} pods respond", reports.len());
         let states: BTreeSet<_> = reports

@@ -15,7 +15,6 @@ use crate::progress::wait_for;
 /// The test.
 pub const TEST: Test = Test {
     name: "dns-outage",
-    in_ci: false,
     description: "the leader is killed while DNS drops lookups: the others elect a leader and serve",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -38,7 +37,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let outage = Outage(Pid::from_raw(dns.pid));
     kill(outage.0, Signal::SIGSTOP)?;
     flower.kill(&leader).await?;
-    wait_for("a new leader", Duration::from_secs(60), || async {
+    wait_for("a new leader", Duration::from_secs(180), || async {
         let (_, now) = flower.leader().await?;
         ensure!(now.term > before.term, "the term is still {}", now.term);
         Ok(())
@@ -46,6 +45,6 @@ async fn run(fixture: Fixture) -> Result<String> {
     .await?;
     load.wait_for_writes().await?;
     drop(outage);
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     load.finish().await
 }

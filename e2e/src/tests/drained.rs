@@ -15,7 +15,6 @@ use crate::workload::Workload;
 /// The `drained` test.
 pub const TEST: Test = Test {
     name: "drained",
-    in_ci: false,
     description: "a node is drained under writes: its pod waits, a second drain is refused, and the same member returns after uncordon",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -57,7 +56,7 @@ async fn drains(
     drain(fixture, node, "60s").await?;
     wait_for(
         &format!("{victim} waits for its node"),
-        Duration::from_secs(90),
+        Duration::from_secs(180),
         || async {
             let pod = fixture.get("Pod", victim).await?;
             ensure!(
@@ -69,7 +68,7 @@ async fn drains(
         },
     )
     .await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     let Err(error) = drain(fixture, other, "10s").await else {
         bail!("a second drain went through")
     };
@@ -78,7 +77,7 @@ async fn drains(
         message.contains("disruption budget"),
         "the second drain failed otherwise: {message}"
     );
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     let (_, report) = flower.leader().await?;
     let members = report
         .configuration

@@ -13,7 +13,6 @@ use crate::{cluster::Fixture, flower::Flower, paths::target, progress::wait_for}
 /// The test.
 pub const TEST: Test = Test {
     name: "end-users",
-    in_ci: false,
     description: "every pod accepts end users and anonymous callers, and follows a rotation of the keys",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -20,7 +20,6 @@ use crate::workload::{Caller, Workload};
 /// The `etcd-restored` test.
 pub const TEST: Test = Test {
     name: "etcd-restored",
-    in_ci: false,
     description: "restoring etcd to before a scale-up reports StaleSpec, removes no member and loses no write; a newer spec is applied",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -40,7 +39,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     let grown = grown.configuration.context("no configuration")?.members;
     ensure!(grown.len() == 5, "{} members", grown.len());
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     let history = work.finish().await?;
 
     restored(paths).await?;

@@ -9,19 +9,19 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
+use super::Test;
 use super::loaded::{self, Load};
-use super::{Test, Unavailable};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
 use crate::host::on_path;
 use crate::paths::{root, target};
 use crate::progress::wait_for;
+use crate::report::Unavailable;
 use crate::run::run_in;
 
 /// The `expose` test.
 pub const TEST: Test = Test {
     name: "expose",
-    in_ci: false,
     description: "calls and watches pass through Traefik with an Ingress and then an HTTPRoute, under load; removed routes close",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -58,7 +58,9 @@ pub fn all_routes() -> Value {
 
 async fn run(fixture: Fixture) -> Result<String> {
     if !on_path("traefik") && !on_path("micromamba") {
-        return Err(Unavailable("needs traefik on the PATH, or micromamba to install it").into());
+        return Err(
+            Unavailable("needs traefik on the PATH, or micromamba to install it".into()).into(),
+        );
     }
     install_gateway_api(&fixture).await?;
     let _proxy = start_proxy(&fixture).await?;

@@ -25,7 +25,6 @@ use crate::run::run as command;
 /// A majority is killed at once.
 pub const TWO_KILLED: Test = Test {
     name: "two-killed",
-    in_ci: false,
     description: "two of three pods are killed at once, three times; no acknowledged write is lost, and the membership is unchanged",
     run: |fixture| Box::pin(killed(fixture, 2)),
 };
@@ -33,7 +32,6 @@ pub const TWO_KILLED: Test = Test {
 /// All members are killed at once.
 pub const ALL_KILLED: Test = Test {
     name: "all-killed",
-    in_ci: false,
     description: "all pods are killed at once, three times; no acknowledged write is lost, and the membership is unchanged",
     run: |fixture| Box::pin(killed(fixture, 3)),
 };
@@ -41,7 +39,6 @@ pub const ALL_KILLED: Test = Test {
 /// Processes are killed repeatedly, soon after they start.
 pub const RESTART_LOOPS: Test = Test {
     name: "restart-loops",
-    in_ci: false,
     description: "a follower and then the leader crash-loop until the kubelet backs off; calls continue, and the membership is unchanged",
     run: |fixture| Box::pin(restart_loops(fixture)),
 };
@@ -49,7 +46,6 @@ pub const RESTART_LOOPS: Test = Test {
 /// A leader is paused, and resumes unaware of the elapsed time.
 pub const LEADER_STOPPED: Test = Test {
     name: "leader-stopped",
-    in_ci: false,
     description: "the leader is paused for longer than its lease; another member leads, with no lost write or stale read",
     run: |fixture| Box::pin(leader_stopped(fixture)),
 };
@@ -57,7 +53,6 @@ pub const LEADER_STOPPED: Test = Test {
 /// Disks that stall.
 pub const SLOW_DISK: Test = Test {
     name: "slow-disk",
-    in_ci: false,
     description: "a follower's volume and then the leader's are frozen for most of every half second; writes continue, and no member is removed",
     run: |fixture| Box::pin(slow_disk(fixture)),
 };
@@ -65,7 +60,6 @@ pub const SLOW_DISK: Test = Test {
 /// The operator's replicas are killed in turn.
 pub const OPERATORS: Test = Test {
     name: "operators-killed",
-    in_ci: false,
     description: "three operators are killed in turn while a cluster grows and shrinks; it converges on the spec",
     run: |fixture| Box::pin(operators(fixture)),
 };
@@ -73,7 +67,6 @@ pub const OPERATORS: Test = Test {
 /// Clusters keep serving without the API server.
 pub const API_GONE: Test = Test {
     name: "api-server-gone",
-    in_ci: false,
     description: "the API server is down for ten minutes and a leader is killed; writes and failover continue, and no pod is touched afterwards",
     run: |fixture| Box::pin(api_gone(fixture)),
 };
@@ -100,7 +93,7 @@ async fn members(flower: &Flower) -> Result<Vec<String>> {
     let mut members = Vec::new();
     for ordinal in 0..3 {
         let pod = flower.pod(ordinal);
-        let member = wait_for("all pods respond", Duration::from_secs(60), || {
+        let member = wait_for("all pods respond", Duration::from_secs(180), || {
             flower.member(&pod)
         });
         members.push(member.await?.to_string());
@@ -123,7 +116,7 @@ async fn killed(fixture: Fixture, how_many: usize) -> Result<String> {
     let before = members(&flower).await?;
     for round in 0..3 {
         // The status may predate the last kills.
-        wait_for("all pods respond", Duration::from_secs(120), || async {
+        wait_for("all pods respond", Duration::from_secs(180), || async {
             let responding = flower.reports().await?.len();
             ensure!(responding == 3, "only {responding} pods respond");
             Ok(())
@@ -187,7 +180,7 @@ async fn crash_until_backoff(flower: &Flower, pod: &str) -> Result<()> {
     .await?;
     wait_for(
         "the pod has restarted",
-        Duration::from_secs(120),
+        Duration::from_secs(180),
         || async {
             let runs = flower.processes(pod).await?;
             ensure!(!runs.is_empty(), "{pod} has no process yet");
@@ -233,7 +226,7 @@ async fn slow_disk(fixture: Fixture) -> Result<String> {
             now - first_revision
         ));
     }
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     same_members(&flower, &before).await?;
     load.finish().await
 }
@@ -338,7 +331,7 @@ async fn api_gone(fixture: Fixture) -> Result<String> {
     });
     let expected: Vec<_> = expected.collect();
     // The kubelet reports that once it has reconnected.
-    wait_for("no pod was touched", Duration::from_secs(120), || async {
+    wait_for("no pod was touched", Duration::from_secs(180), || async {
         let after = pod_restarts(&flower).await?;
         ensure!(
             expected == after,

@@ -13,7 +13,6 @@ use crate::flower::Flower;
 /// The `gitops` test.
 pub const TEST: Test = Test {
     name: "gitops",
-    in_ci: false,
     description: "new objects are unobserved, a refused spec is Stalled and shown by kubectl, and /scale counts per group, under load",
     run: |fixture| Box::pin(run(fixture)),
 };

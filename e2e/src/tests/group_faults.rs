@@ -17,7 +17,6 @@ use crate::workload::Workload;
 /// The test.
 pub const TEST: Test = Test {
     name: "group-faults",
-    in_ci: false,
     description: "a tenant writes through a rejected deployment, leader spreading, an outage of group 0 and a scale-down",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -16,7 +16,6 @@ use crate::workload::Caller;
 /// The `grows` test.
 pub const TEST: Test = Test {
     name: "grows",
-    in_ci: true,
     description: "a new cluster becomes Ready with three voters on three nodes and one leader, and serves a query through the Service",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -9,7 +9,6 @@ use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE, helm};
 /// The `helm-test` test.
 pub const TEST: Test = Test {
     name: "helm-test",
-    in_ci: true,
     description: "`helm test` starts a one-replica cluster, calls it and cleans up",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -35,7 +34,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     // Helm does not wait for the finalizer.
     crate::progress::wait_for(
         "the test cluster is deleted",
-        std::time::Duration::from_secs(60),
+        std::time::Duration::from_secs(180),
         || async {
             let left = fixture
                 .cluster

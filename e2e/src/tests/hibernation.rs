@@ -13,7 +13,6 @@ use crate::workload::{Caller, Workload};
 /// The test.
 pub const TEST: Test = Test {
     name: "hibernation",
-    in_ci: false,
     description: "spec.hibernated stops the pods of all groups; the same members return with every write",
     run: |fixture| Box::pin(run(fixture)),
 };

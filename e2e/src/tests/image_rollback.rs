@@ -18,7 +18,6 @@ use crate::s3::S3;
 /// The `image-rollback` test.
 pub const TEST: Test = Test {
     name: "image-rollback",
-    in_ci: false,
     description: "after a backup, an image that crashes is rolled back from the canary group, and a good one passes its checks in both groups, under load",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -16,7 +16,6 @@ use crate::flower::Flower;
 /// The `large-bundle` test.
 pub const TEST: Test = Test {
     name: "large-bundle",
-    in_ci: false,
     description: "a compressed bundle of 3 MiB is deployed from a ConfigMap under load",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -22,7 +22,6 @@ use crate::workload::Caller;
 /// The `loaded` test.
 pub const TEST: Test = Test {
     name: "loaded",
-    in_ci: false,
     description: "flower-load makes every kind of call with 64 clients while leaders are killed twice and paused once; the history passes the checker",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -123,7 +122,7 @@ impl Load {
     /// The latest revision, read through the Service, which needs no Kubernetes API.
     pub async fn revision(&self) -> Result<u64> {
         let any = json!({"key": "k0"});
-        wait_for("a fresh read", Duration::from_secs(60), || async {
+        wait_for("a fresh read", Duration::from_secs(180), || async {
             let response = self.caller.read("get", "fresh", &any).await?;
             response.revision.context("the response has no revision")
         })
@@ -133,7 +132,7 @@ impl Load {
     /// Waits until the clients have made new writes, and returns the revision.
     pub async fn wait_for_writes(&self) -> Result<u64> {
         let before = self.revision().await?;
-        wait_for("writes go on", Duration::from_secs(90), || async {
+        wait_for("writes go on", Duration::from_secs(180), || async {
             let now = self.revision().await?;
             ensure!(
                 now >= before + NEW_REVISIONS,
@@ -185,7 +184,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     for signal in [Signal::SIGKILL, Signal::SIGSTOP, Signal::SIGKILL] {
         tokio::time::sleep(Duration::from_secs(8)).await;
         leader_signalled(&flower, signal).await?;
-        flower.ready(Duration::from_secs(120)).await?;
+        flower.ready(Duration::from_secs(180)).await?;
     }
     tokio::time::sleep(Duration::from_secs(5)).await;
     load.finish().await
@@ -196,7 +195,7 @@ async fn run(fixture: Fixture) -> Result<String> {
 pub async fn leader_signalled(flower: &Flower, signal: Signal) -> Result<()> {
     let (leader, led) = flower.wait_leader().await?;
     flower.signal(&leader, signal).await?;
-    let moved = wait_for("another leads", Duration::from_secs(60), || async {
+    let moved = wait_for("another leads", Duration::from_secs(180), || async {
         let (now, report) = flower.leader().await?;
         ensure!(report.term > led.term, "{now} leads in the same term");
         Ok(())

@@ -15,7 +15,6 @@ use crate::workload::Caller;
 /// The `larger-than-memory` test.
 pub const TEST: Test = Test {
     name: "larger-than-memory",
-    in_ci: false,
     description: "with data of four times the memory limit, a pod serves, restarts, and sends and receives a snapshot within that limit",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -60,7 +59,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .replaced(&victim, lost, Duration::from_secs(420))
         .await?;
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     let after_image = peak_rss(&flower).await?;
     for pod in flower.pods().await? {
         let last = &pod["status"]["containerStatuses"][0]["lastState"]["terminated"]["reason"];
@@ -103,7 +102,7 @@ async fn fill(flower: &Flower, rows: usize) -> Result<()> {
             for seq in 1..=rows / WRITERS {
                 let args = json!({"client": client, "seq": seq, "note": noise(ROW)});
                 let key = uuid::Uuid::now_v7().to_string();
-                wait_for("a row is written", Duration::from_secs(120), || async {
+                wait_for("a row is written", Duration::from_secs(180), || async {
                     let response = caller.mutate("add", &key, &args).await?;
                     ensure!(
                         response.status == 200,

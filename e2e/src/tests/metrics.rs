@@ -22,7 +22,6 @@ use crate::workload::Workload;
 /// The `metrics` test.
 pub const TEST: Test = Test {
     name: "metrics",
-    in_ci: true,
     description: "every documented metric is in Prometheus, every dashboard panel has data, and the names pass promtool",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -41,9 +40,14 @@ async fn run(fixture: Fixture) -> Result<String> {
     let documented_metrics = documented_metrics()?;
     let count = wait_for(
         "every promised metric",
-        Duration::from_secs(120),
+        Duration::from_secs(180),
         || async {
-            let known = query("label/__name__/values", &[]).await?;
+            // Other tests' clusters must not supply a metric that this one lacks.
+            let own = format!(
+                r#"{{namespace=~"{}|{OPERATOR_NAMESPACE}"}}"#,
+                fixture.namespace
+            );
+            let known = query("label/__name__/values", &[("match[]", &own)]).await?;
             let known: BTreeSet<_> = known
                 .as_array()
                 .into_iter()
@@ -72,7 +76,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         .await?;
     wait_for(
         "the PodMonitor is gone",
-        Duration::from_secs(30),
+        Duration::from_secs(180),
         || async {
             let left = fixture.list("PodMonitor", "").await?;
             ensure!(left.is_empty(), "{} are there", left.len());
@@ -91,7 +95,7 @@ async fn have_data(flower: &Flower, panels: &[(String, String)]) -> Result<()> {
     for (title, expression) in panels {
         wait_for(
             &format!("the panel {title} shows data"),
-            Duration::from_secs(60),
+            Duration::from_secs(180),
             || async {
                 let expression = filled(expression, &flower.fixture.namespace, &flower.name);
                 let result = query("query", &[("query", &expression)]).await?;
@@ -120,7 +124,7 @@ async fn oom_kill_is_shown(flower: &Flower, panels: &[(String, String)]) -> Resu
     super::oom::provoke(flower, &follower).await?;
     wait_for(
         "the panel shows the OOM kill",
-        Duration::from_secs(90),
+        Duration::from_secs(180),
         || async {
             let shown = query("query", &[("query", &expression)]).await?;
             ensure!(shown["result"][0]["value"][1] == "1", "it shows {shown}");
@@ -154,7 +158,7 @@ fn documented_metrics() -> Result<BTreeSet<String>> {
 pub async fn query(path: &str, parameters: &[(&str, &str)]) -> Result<Value> {
     let text: Vec<_> = parameters
         .iter()
-        .map(|(name, value)| format!("{name}={}", escaped(value)))
+        .map(|(name, value)| format!("{}={}", escaped(name), escaped(value)))
         .collect();
     let body = crate::http::get(&format!(
         "http://127.0.0.1:{PROMETHEUS_PORT}/api/v1/{path}?{}",
@@ -247,7 +251,7 @@ async fn well_formed(fixture: &Fixture, flower: &Flower) -> Result<usize> {
     let operator = fixture
         .cluster
         .api(OPERATOR_NAMESPACE, "Pod")
-        .list(&ListParams::default())
+        .list(&ListParams::default().labels("app.kubernetes.io/component=operator"))
         .await?
         .items;
     let operator = serde_json::to_value(operator.first().context("no operator")?)?;

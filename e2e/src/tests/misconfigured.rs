@@ -13,7 +13,6 @@ use crate::progress::wait_for;
 /// The test.
 pub const TEST: Test = Test {
     name: "misconfigured",
-    in_ci: false,
     description: "at 250Mi: an unknown class, a mistyped backup claim, 20Ti corrected to 500Mi, a pod resized too far and autoGrow without expansion",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -15,7 +15,6 @@ use crate::progress::wait_for;
 /// The test.
 pub const TEST: Test = Test {
     name: "network-policy",
-    in_ci: false,
     description: "under kube-router, only the listed pods reach each port, while peers and the operator keep working",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -19,7 +19,6 @@ use crate::progress::wait_for;
 /// It comes back.
 pub const TEMPORARY: Test = Test {
     name: "node-lost-a-while",
-    in_ci: false,
     description: "a node fails, its pod is evicted and the node returns; writes continue, the cluster is Degraded, and the member keeps its id",
     run: |fixture| Box::pin(run(fixture, false)),
 };
@@ -27,7 +26,6 @@ pub const TEMPORARY: Test = Test {
 /// Its object is deleted.
 pub const PERMANENT: Test = Test {
     name: "node-lost-for-good",
-    in_ci: false,
     description: "a failed node is deleted, and a new member replaces its claim and pod as soon as another node has room",
     run: |fixture| Box::pin(run(fixture, true)),
 };
@@ -81,7 +79,7 @@ async fn waited_for(
     load.wait_for_writes().await?;
     degraded(flower).await?;
     failure::wait_until_not_ready(&fixture.cluster.paths, node).await?;
-    wait_for("it is evicted", Duration::from_secs(90), || async {
+    wait_for("it is evicted", Duration::from_secs(180), || async {
         let pod = fixture.get("Pod", victim).await?;
         let leaves = pod["metadata"]["deletionTimestamp"].is_string();
         ensure!(leaves, "{victim} is not");
@@ -99,7 +97,7 @@ async fn waited_for(
 }
 
 async fn degraded(flower: &Flower) -> Result<()> {
-    wait_for("Degraded", Duration::from_secs(60), || async {
+    wait_for("Degraded", Duration::from_secs(180), || async {
         ensure_condition(&flower.object().await?, "Degraded")
     })
     .await
@@ -121,7 +119,7 @@ async fn replaced(
         cluster.kubectl(&["cordon", other]).await?;
     }
     cluster.kubectl(&["delete", "node", &node.name()]).await?;
-    let waits = wait_for("its pod has no room", Duration::from_secs(120), || async {
+    let waits = wait_for("its pod has no room", Duration::from_secs(180), || async {
         let pod = fixture.get("Pod", victim).await?;
         let nowhere = pod["spec"]["nodeName"].is_null() && pod["status"]["phase"] == "Pending";
         ensure!(nowhere, "it is {}", pod["status"]["phase"]);
@@ -137,7 +135,7 @@ async fn replaced(
         .await?;
     let on = node_of(fixture, victim).await?;
     ensure!(on != node.name(), "{victim} is on {on}");
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     load.wait_for_writes().await?;
     Ok(format!(
         "{member} is gone with it, {} votes on {on}",

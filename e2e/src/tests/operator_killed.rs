@@ -17,7 +17,6 @@ use crate::workload::Workload;
 /// One failpoint, while a cluster grows.
 pub const ONE: Test = Test {
     name: "operator-killed",
-    in_ci: false,
     description: "the operator crashes right after a promotion, and its successor finishes the cluster",
     run: |fixture| Box::pin(growing(fixture, &["promote"])),
 };
@@ -25,7 +24,6 @@ pub const ONE: Test = Test {
 /// Every failpoint of growth.
 pub const GROWING: Test = Test {
     name: "operator-killed-growing",
-    in_ci: false,
     description: "the operator crashes after each step of cluster creation: status save, bootstrap, add, promote, deploy",
     run: |fixture| {
         Box::pin(growing(
@@ -38,7 +36,6 @@ pub const GROWING: Test = Test {
 /// Every failpoint of a cluster that is changed under writes.
 pub const CHANGING: Test = Test {
     name: "operator-killed-changing",
-    in_ci: false,
     description: "the operator crashes after each step of a change under writes: restart, transfer, remove, scale, claim",
     run: |fixture| Box::pin(changing(fixture)),
 };

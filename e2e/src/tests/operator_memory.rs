@@ -13,7 +13,6 @@ use crate::flower::Flower;
 /// The test.
 pub const TEST: Test = Test {
     name: "operator-memory",
-    in_ci: false,
     description: "a restarted operator stays within its limit beside 800 ConfigMaps with 200 kB annotations",
     run: |fixture| Box::pin(run(fixture)),
 };

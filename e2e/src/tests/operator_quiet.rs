@@ -9,16 +9,14 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::Test;
-use super::rbac::{account, events};
+use crate::audit;
 use crate::cluster::Fixture;
-use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::Flower;
 use crate::workload::Workload;
 
 /// The `operator-quiet` test.
 pub const TEST: Test = Test {
     name: "operator-quiet",
-    in_ci: false,
     description: "an idle operator writes only its Lease for 60 s; under load it writes the status at most once a minute",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -63,20 +61,12 @@ async fn run(fixture: Fixture) -> Result<String> {
 
 /// The operator's writes on this test's cluster since a time, without those of its Lease.
 async fn writes(fixture: &Fixture, from: Timestamp) -> Result<BTreeMap<String, usize>> {
-    let user = format!(
-        "system:serviceaccount:{OPERATOR_NAMESPACE}:{}",
-        account(&fixture.cluster).await?
-    );
     let mut found = BTreeMap::new();
-    for event in events(&fixture.cluster, &user)? {
-        let at: Timestamp = event["requestReceivedTimestamp"]
-            .as_str()
-            .unwrap_or_default()
-            .parse()?;
+    for event in audit::requests(&fixture.cluster, from).await? {
         let verb = event["verb"].as_str().unwrap_or_default();
         let object = &event["objectRef"];
         let here = object["namespace"] == fixture.namespace.as_str();
-        if at >= from && here && !["get", "list", "watch"].contains(&verb) {
+        if here && !["get", "list", "watch"].contains(&verb) {
             *found
                 .entry(format!(
                     "{verb} {} {}",

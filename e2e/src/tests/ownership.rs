@@ -16,7 +16,6 @@ const LIMIT: Duration = Duration::from_secs(180);
 /// Common labels, orphan adoption, STORAGE, and deletion right after whenDeleted: Delete.
 pub const TEST: Test = Test {
     name: "ownership",
-    in_ci: true,
     description: "common labels, orphan adoption, STORAGE, and deletion right after whenDeleted: Delete",
     run: |fixture| Box::pin(run(fixture)),
 };

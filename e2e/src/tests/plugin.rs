@@ -23,7 +23,6 @@ use crate::{programs, s3::S3};
 /// The test.
 pub const TEST: Test = Test {
     name: "plugin",
-    in_ci: false,
     description: "kubectl flower finds pods, tokens and certificates for each of its commands; its report holds no secret",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -12,7 +12,6 @@ use crate::run::run_with_input;
 /// The `quarter-hour` test.
 pub const TEST: Test = Test {
     name: "quarter-hour",
-    in_ci: true,
     description: "the shell blocks of docs/tour.md run in order in one shell",
     run: |fixture| Box::pin(run(fixture)),
 };

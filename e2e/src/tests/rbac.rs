@@ -1,36 +1,38 @@
-//! The operator's service account is bound only to the chart's role, is never denied, and uses
-//! every permission. This runs last, over the audit log of all earlier tests.
+//! The operator's service account is bound only to the chart's role, and uses every permission.
+//! The test exercises them all itself. [`audit::ensure_no_refusals`] finds missing ones.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use jiff::Timestamp;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
-use super::{Test, backup, expose, tenants};
+use super::{Test, backup, expose, shrinks, tenants};
+use crate::audit::{self, Permission};
 use crate::cluster::{Cluster, Fixture};
-use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
+use crate::deploy::OPERATOR_NAMESPACE;
 use crate::flower::Flower;
 use crate::progress::wait_for;
 
 /// The `rbac` test.
 pub const TEST: Test = Test {
     name: "rbac",
-    in_ci: true,
     description: "the operator has a single role with no missing or unused permissions, and runs under restricted Pod Security",
     run: |fixture| Box::pin(run(fixture)),
 };
 
-/// A verb on a resource of a group.
-type Permission = (String, String, String);
+const LIMIT: Duration = Duration::from_secs(180);
 
 async fn run(fixture: Fixture) -> Result<String> {
     let cluster = &fixture.cluster;
+    let began = Timestamp::now();
+    replace_stuck_pod(&fixture).await?;
     repeat_event(&fixture).await?;
     resize(&fixture).await?;
     add_and_remove_routes(&fixture).await?;
+    add_and_remove_group(&fixture).await?;
     // Uses the permission to write the status of a FlowerBackup. The cluster has no store.
     backup::request(&Flower::new(&fixture, "db"), "manual").await?;
     backup::reaches(&fixture, "manual", &["Failed"]).await?;
@@ -43,11 +45,9 @@ async fn run(fixture: Fixture) -> Result<String> {
         .await?;
     super::tenant_restore::reaches(&fixture, "oops", "Failed").await?;
     aggregated(cluster).await?;
-    let account = account(cluster).await?;
-    let user = format!("system:serviceaccount:{OPERATOR_NAMESPACE}:{account}");
+    let account = audit::account(cluster).await?;
     let (granted, roles) = granted(cluster, &account).await?;
-    let (used, refused) = audit(cluster, &user)?;
-    ensure!(refused.is_empty(), "calls that were refused: {refused:?}");
+    let used = used(&fixture, began).await?;
     let unused: Vec<_> = granted.difference(&used).collect();
     ensure!(unused.is_empty(), "unused permissions: {unused:?}");
     let namespace = cluster.all("Namespace").get(OPERATOR_NAMESPACE).await?;
@@ -60,34 +60,49 @@ async fn run(fixture: Fixture) -> Result<String> {
         "the operator's namespace is under the level {level:?}"
     );
     Ok(format!(
-        "{roles:?}: {} permissions, all used, no call refused",
+        "{roles:?}: {} permissions, all used",
         granted.len()
     ))
 }
 
-/// Makes the operator publish the same event twice, which no other test reliably does.
+/// Uses the permission to delete a pod that does not run.
+async fn replace_stuck_pod(fixture: &Fixture) -> Result<()> {
+    let flower = Flower::new(fixture, "db");
+    let spec = json!({
+        "replicas": 1,
+        "networkPolicy": {},
+        "image": "flowerdb.dev/absent:0",
+        "imagePullPolicy": "Never",
+    });
+    flower.apply(spec).await?;
+    let pod = flower.pod(0);
+    wait_for("the pod has an address", LIMIT, || flower.address(&pod)).await?;
+    flower.change(json!({"image": null})).await?;
+    flower.ready(LIMIT).await.map(drop)
+}
+
+/// Makes the operator publish the same event twice, which it does with a patch.
 async fn repeat_event(fixture: &Fixture) -> Result<()> {
     let flower = Flower::new(fixture, "db");
-    flower
-        .apply(json!({"replicas": 1, "networkPolicy": {}}))
-        .await?;
-    flower.ready(Duration::from_secs(120)).await?;
-    // Uses the permissions to patch the Secret and delete the NetworkPolicy.
-    flower
-        .change(json!({"commonLabels": {"team": "shop"}, "networkPolicy": null}))
-        .await?;
+    // Uses the permissions to patch the Secret and delete the NetworkPolicy and the PodMonitor.
+    let change = json!({
+        "commonLabels": {"team": "shop"},
+        "networkPolicy": null,
+        "monitoring": {"podMonitor": false},
+    });
+    flower.change(change).await?;
     let (set, pod) = (format!("statefulset/{}", flower.set()), flower.pod(0));
     for _ in 0..2 {
         let before = fixture.get("Pod", &pod).await?["metadata"]["uid"].clone();
         let restart = ["-n", &fixture.namespace, "rollout", "restart", &set];
         fixture.cluster.kubectl(&restart).await?;
-        wait_for("another pod", Duration::from_secs(60), || async {
+        wait_for("another pod", LIMIT, || async {
             let now = fixture.get("Pod", &pod).await?["metadata"]["uid"].clone();
             ensure!(now != before, "it is the same");
             Ok(())
         })
         .await?;
-        flower.ready(Duration::from_secs(120)).await?;
+        flower.ready(LIMIT).await?;
     }
     Ok(())
 }
@@ -104,7 +119,7 @@ async fn resize(fixture: &Fixture) -> Result<()> {
             "storage": {"storageClassName": claim["spec"]["storageClassName"]},
         }))
         .await?;
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(LIMIT).await?;
     let after = fixture.get("Pod", &flower.pod(0)).await?["metadata"]["uid"].clone();
     ensure!(after == before, "the pod was restarted");
     Ok(())
@@ -115,7 +130,17 @@ async fn add_and_remove_routes(fixture: &Fixture) -> Result<()> {
     let flower = Flower::new(fixture, "db");
     for routes in [expose::all_routes(), Value::Null] {
         flower.change(json!({"expose": routes})).await?;
-        flower.ready(Duration::from_secs(120)).await?;
+        flower.ready(LIMIT).await?;
+    }
+    Ok(())
+}
+
+/// Uses the permissions to delete a group's disruption budget, Services and claim.
+async fn add_and_remove_group(fixture: &Fixture) -> Result<()> {
+    let flower = Flower::new(fixture, "db");
+    for groups in [2, 1] {
+        flower.change(json!({"groups": groups})).await?;
+        shrinks::has(&flower, groups, groups).await?;
     }
     Ok(())
 }
@@ -137,19 +162,6 @@ async fn aggregated(cluster: &Cluster) -> Result<()> {
         );
     }
     Ok(())
-}
-
-/// The operator's service account.
-pub async fn account(cluster: &Cluster) -> Result<String> {
-    let deployment = cluster
-        .api(OPERATOR_NAMESPACE, "Deployment")
-        .get(OPERATOR)
-        .await?;
-    let name = &deployment.data["spec"]["template"]["spec"]["serviceAccountName"];
-    Ok(name
-        .as_str()
-        .context("the Deployment names no service account")?
-        .to_owned())
 }
 
 /// The account's permissions, and the roles that grant them.
@@ -211,97 +223,26 @@ async fn granted(cluster: &Cluster, account: &str) -> Result<(BTreeSet<Permissio
     Ok((permissions, roles))
 }
 
-/// From the audit log: the permissions that a user exercised, and those denied while the chart was
-/// installed.
-fn audit(cluster: &Cluster, user: &str) -> Result<(BTreeSet<Permission>, BTreeSet<Permission>)> {
-    let (mut used, mut refused) = (BTreeSet::new(), BTreeSet::new());
-    let absent = without_the_chart(cluster)?;
-    for event in events(cluster, user)? {
-        let at = time(&event)?;
-        let object = &event["objectRef"];
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let resource = match object["subresource"].as_str() {
-            Some(sub) => format!("{}/{sub}", text(&object["resource"])),
-            None => text(&object["resource"]),
+/// The permissions that the operator used for this test's objects, and outside any test's
+/// namespace, as when it started its watches and took its Lease.
+async fn used(fixture: &Fixture, began: Timestamp) -> Result<BTreeSet<Permission>> {
+    let mut used = BTreeSet::new();
+    for event in audit::requests(&fixture.cluster, Timestamp::UNIX_EPOCH).await? {
+        let permission = audit::permission(&event);
+        let counts = match event["objectRef"]["namespace"].as_str() {
+            None => true,
+            Some(OPERATOR_NAMESPACE) => permission.1 == "leases",
+            Some(name) => name == fixture.namespace && audit::time(&event)? >= began,
         };
-        let permission = (text(&object["apiGroup"]), resource, text(&event["verb"]));
+        if !counts {
+            continue;
+        }
         // An apply that creates the object is logged as a patch, but also needs `create`.
-        if text(&event["verb"]) == "patch" && event["responseStatus"]["code"] == 201 {
+        if permission.2 == "patch" && event["responseStatus"]["code"] == 201 {
             let (group, resource, _) = permission.clone();
             used.insert((group, resource, "create".to_owned()));
         }
-        if event["annotations"]["authorization.k8s.io/decision"] == "forbid" {
-            // During an uninstall, the operator loses its roles before it exits.
-            if !absent.iter().any(|(from, to)| (*from..=*to).contains(&at)) {
-                refused.insert(permission);
-            }
-        } else if !object.is_null() {
-            used.insert(permission);
-        }
+        used.insert(permission);
     }
-    Ok((used, refused))
-}
-
-/// The periods in which one of the chart's bindings was missing. Each is extended, because
-/// authorizers see a new binding with a delay.
-fn without_the_chart(cluster: &Cluster) -> Result<Vec<(Timestamp, Timestamp)>> {
-    let mut gone: BTreeMap<String, Timestamp> = BTreeMap::new();
-    let mut times = Vec::new();
-    for event in lines(cluster, "rolebindings", Timestamp::UNIX_EPOCH)? {
-        let object = &event["objectRef"];
-        let name = object["name"].as_str().unwrap_or_default();
-        if !name.starts_with(OPERATOR) {
-            continue;
-        }
-        let (key, at) = (format!("{} {name}", object["resource"]), time(&event)?);
-        if event["verb"] == "delete" {
-            gone.insert(key, at);
-        } else if let Some(from) = gone.remove(&key) {
-            times.push((from, at.checked_add(jiff::SignedDuration::from_secs(5))?));
-        }
-    }
-    times.extend(gone.into_values().map(|from| (from, Timestamp::MAX)));
-    Ok(times)
-}
-
-/// When the API server received an audit event's request.
-pub fn time(event: &Value) -> Result<Timestamp> {
-    let text = event["requestReceivedTimestamp"].as_str();
-    Ok(text.context("an event without a time")?.parse()?)
-}
-
-/// The audit log's events of a user.
-pub fn events(cluster: &Cluster, user: &str) -> Result<Vec<Value>> {
-    events_since(cluster, user, Timestamp::UNIX_EPOCH)
-}
-
-/// Those from a time on.
-pub fn events_since(cluster: &Cluster, user: &str, from: Timestamp) -> Result<Vec<Value>> {
-    let all = lines(cluster, user, from)?;
-    let of_user = |event: &Value| event["user"]["username"] == user;
-    Ok(all.into_iter().filter(of_user).collect())
-}
-
-/// The audit log's events from a time on whose text contains a word, oldest first.
-fn lines(cluster: &Cluster, word: &str, from: Timestamp) -> Result<Vec<Value>> {
-    // The log can be large, and these times sort as text, so older lines are not parsed.
-    let from = format!("{from:.6}");
-    let is_recent = |line: &str| {
-        let time = line.rsplit_once(r#""requestReceivedTimestamp":""#);
-        time.is_some_and(|(_, time)| time >= from.as_str())
-    };
-    let folder = cluster.paths.dir("audit")?;
-    let mut events = Vec::new();
-    for file in std::fs::read_dir(folder)?
-        .flatten()
-        .filter(|file| file.path().extension().is_some_and(|e| e == "log"))
-    {
-        let text = std::fs::read_to_string(file.path())?;
-        let lines = text
-            .lines()
-            .filter(|line| line.contains(word) && is_recent(line));
-        events.extend(lines.filter_map(|line| serde_json::from_str::<Value>(line).ok()));
-    }
-    events.sort_by_key(|event| event["requestReceivedTimestamp"].to_string());
-    Ok(events)
+    Ok(used)
 }

@@ -18,7 +18,6 @@ use crate::tenant;
 /// The `rebalancing` test.
 pub const TEST: Test = Test {
     name: "rebalancing",
-    in_ci: false,
     description: "rebalancing moves tenants to an empty group under load, each with an event, and spares one that names its group",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -50,7 +49,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ensure!(!notes.contains("'pinned'"), "{notes}");
     let mut writes = 0;
     for work in workloads {
-        work.wait_for_writes(Duration::from_secs(60)).await?;
+        work.wait_for_writes(Duration::from_secs(180)).await?;
         writes += work.finish().await?.acknowledged();
     }
     let load = load.finish().await?;

@@ -19,7 +19,6 @@ use crate::workload::{Caller, History, Workload};
 /// Two members' volumes are deleted.
 pub const VOLUMES: Test = Test {
     name: "recover-volumes",
-    in_ci: false,
     description: "two of three volumes are deleted: the operator holds, then the cluster is recovered with all of the survivor's data and grows again",
     run: |fixture| Box::pin(volumes(fixture)),
 };
@@ -27,7 +26,6 @@ pub const VOLUMES: Test = Test {
 /// Two members' nodes fail, and return after the recovery.
 pub const NODES: Test = Test {
     name: "recover-nodes",
-    in_ci: false,
     description: "two of three nodes fail and return after a recovery; the old members stay out, and new ones replace them",
     run: |fixture| Box::pin(nodes(fixture)),
 };
@@ -39,10 +37,10 @@ async fn written(fixture: &Fixture) -> Result<(Flower, History)> {
     flower.ready(Duration::from_secs(180)).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     let history = work.finish().await?;
     // Wait for full replication, so that the survivor has every acknowledged write.
-    wait_for("the members are even", Duration::from_secs(30), || async {
+    wait_for("the members are even", Duration::from_secs(180), || async {
         let reports = flower.reports().await?;
         let applied: Vec<u64> = reports.values().map(|one| one.positions.applied).collect();
         ensure!(
@@ -71,7 +69,7 @@ async fn recover(flower: &Flower, pod: &str) -> Result<MemberId> {
     let survivor = flower.member(pod).await?;
     let index = wait_for(
         "a recovery is offered",
-        Duration::from_secs(120),
+        Duration::from_secs(180),
         || async {
             let printed = flower_in(flower, pod, &["recover"]).await?;
             let flag = "--accept-loss-after ";
@@ -83,7 +81,7 @@ async fn recover(flower: &Flower, pod: &str) -> Result<MemberId> {
     note(&format!("{pod}: recovered behind entry {index}"));
     let accepted = flower_in(flower, pod, &["recover", "--accept-loss-after", &index]).await?;
     ensure!(accepted.contains("accepted"), "{accepted}");
-    wait_for("the survivor leads", Duration::from_secs(120), || async {
+    wait_for("the survivor leads", Duration::from_secs(180), || async {
         let (now, report) = flower.leader().await?;
         let number = report.recovery.map_or(0, |recovery| recovery.number);
         ensure!(
@@ -145,7 +143,7 @@ async fn volumes(fixture: Fixture) -> Result<String> {
     }
     let survivor = flower.pod(2);
     // The operator must not recover the group on its own.
-    wait_for("the operator holds", Duration::from_secs(120), || async {
+    wait_for("the operator holds", Duration::from_secs(180), || async {
         let object = flower.object().await?;
         let hold = &object["status"]["plan"]["hold"];
         ensure!(hold == "NoLeader", "the hold is {hold}");
@@ -156,7 +154,7 @@ async fn volumes(fixture: Fixture) -> Result<String> {
     wait_until_complete(&flower, stays, &lost).await?;
     before.verify(&Caller::of(&flower).await?).await?;
     let work = Workload::start(&flower, 2, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     Ok(format!(
         "{lost:?} lost, {stays} recovered, all {} mutations there, three voters again",
         before.acknowledged()

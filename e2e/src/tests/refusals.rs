@@ -15,7 +15,6 @@ use crate::workload::Caller;
 /// The `refusals` test.
 pub const TEST: Test = Test {
     name: "refusals",
-    in_ci: true,
     description: "too little memory, a bad bundle and a changed storage size are refused or reported without affecting the running cluster",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -37,7 +36,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower
         .change(json!({"resources": {"requests": null, "limits": null}}))
         .await?;
-    flower.ready(Duration::from_secs(60)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
 
     flower.bundle("export const add = ;").await?;
     summaries.push(format!(
@@ -46,7 +45,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ));
     untouched(&flower, &caller, &before).await?;
     flower.bundle(LEDGER).await?;
-    flower.ready(Duration::from_secs(60)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
 
     summaries.push(format!(
         "storage: {}",
@@ -59,7 +58,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     ));
     untouched(&flower, &caller, &before).await?;
     flower.change(json!({"storage": {"size": "400Mi"}})).await?;
-    flower.ready(Duration::from_secs(60)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
 
     let unknown = fixture
         .apply(&json!({
@@ -101,7 +100,7 @@ async fn shown(flower: &Flower, words: &[&str]) -> Result<String> {
     let has_words = |text: &str| words.iter().any(|word| text.contains(word));
     wait_for(
         &format!("a condition and an event that contain {words:?}"),
-        Duration::from_secs(60),
+        Duration::from_secs(180),
         || async {
             let object = flower.object().await?;
             let conditions = object["status"]["conditions"]

@@ -21,7 +21,6 @@ use crate::workload::Caller;
 /// Installation with Helm.
 pub const CHARTS: Test = Test {
     name: "release-charts",
-    in_ci: false,
     description: "a release's images and charts serve its orders example, also through its kubectl plugin",
     run: |fixture| Box::pin(charts(fixture)),
 };
@@ -29,7 +28,6 @@ pub const CHARTS: Test = Test {
 /// Installation without Helm.
 pub const PLAIN: Test = Test {
     name: "release-manifest",
-    in_ci: false,
     description: "a release's images and install.yaml serve its orders example, also through its kubectl plugin",
     run: |fixture| Box::pin(manifest(fixture)),
 };

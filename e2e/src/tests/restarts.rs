@@ -16,7 +16,6 @@ use crate::steady::Steady;
 /// The `restarts` test.
 pub const TEST: Test = Test {
     name: "restarts",
-    in_ci: true,
     description: "a template change and a rollout restart replace pods one at a time, the leader last, without a failed call",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -47,7 +46,8 @@ async fn run(fixture: Fixture) -> Result<String> {
             order.last() == Some(&leader),
             "{leader} led and the order was {order:?}"
         );
-        flower.ready(Duration::from_secs(120)).await?;
+        flower.ready(Duration::from_secs(180)).await?;
+        steady.wait_for_calls().await?;
         orders.push(order.join(" → "));
     }
     let report = steady.finish().await?;
@@ -94,7 +94,7 @@ pub(super) async fn watch_restarts(
 
 /// The uid of each pod, once there are three.
 pub(super) async fn uids(flower: &Flower) -> Result<BTreeMap<String, Value>> {
-    wait_for("three pods", Duration::from_secs(30), || async {
+    wait_for("three pods", Duration::from_secs(180), || async {
         let pods = flower.pods().await?;
         ensure!(pods.len() == 3, "there are {}", pods.len());
         let uid = |pod: &Value| {

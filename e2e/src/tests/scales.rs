@@ -16,7 +16,6 @@ use crate::workload::Workload;
 /// The `scales` test.
 pub const TEST: Test = Test {
     name: "scales",
-    in_ci: false,
     description: "scaling 3 → 5 → 3 under writes loses nothing, deletes the removed members' claims and keeps the others",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -34,7 +33,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         flower.ready(Duration::from_secs(300)).await?;
         wait_for(
             &format!("{size} voters"),
-            Duration::from_secs(30),
+            Duration::from_secs(180),
             || async {
                 let (_, report) = flower.leader().await?;
                 let configuration = report.configuration.context("no configuration")?;
@@ -53,11 +52,11 @@ async fn run(fixture: Fixture) -> Result<String> {
         )
         .await?;
         took.push(seconds(start.elapsed()));
-        work.wait_for_writes(Duration::from_secs(30)).await?;
+        work.wait_for_writes(Duration::from_secs(180)).await?;
     }
     let after = wait_for(
         "the removed claims are gone",
-        Duration::from_secs(60),
+        Duration::from_secs(180),
         || async {
             let after = claims(&fixture).await?;
             ensure!(after.len() == 3, "there are {:?}", after.keys());

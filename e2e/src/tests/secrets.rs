@@ -23,7 +23,6 @@ use crate::workload::Workload;
 /// The `secrets` test.
 pub const TEST: Test = Test {
     name: "secrets",
-    in_ci: false,
     description: "no token appears in a log, object, event, metric or report after kills, wrong tokens and a rotation",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -71,7 +70,7 @@ async fn search(fixture: &Fixture) -> Result<String> {
     let mut written = rejections(&flower, wrong).await?;
     let (leader, led) = flower.wait_leader().await?;
     flower.signal(&leader, Signal::SIGKILL).await?;
-    wait_for("another term", Duration::from_secs(60), || async {
+    wait_for("another term", Duration::from_secs(180), || async {
         let (_, report) = flower.leader().await?;
         ensure!(report.term > led.term, "still term {}", led.term);
         Ok(())

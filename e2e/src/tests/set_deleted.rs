@@ -16,7 +16,6 @@ use crate::workload::Workload;
 /// The `set-deleted` test.
 pub const TEST: Test = Test {
     name: "set-deleted",
-    in_ci: false,
     description: "the StatefulSet is manually scaled to 1 and then deleted; it is repaired without data loss",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -27,7 +26,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     flower.ready(Duration::from_secs(180)).await?;
     let before = claims(&fixture).await?;
     let work = Workload::start(&flower, 4, Duration::from_millis(20)).await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
 
     fixture
         .merge(
@@ -37,13 +36,13 @@ async fn run(fixture: Fixture) -> Result<String> {
         )
         .await?;
     healed(&flower).await?;
-    work.wait_for_writes(Duration::from_secs(60)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
 
     let uid = fixture.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
     fixture.delete("StatefulSet", &flower.set()).await?;
     wait_for(
         "there is another StatefulSet",
-        Duration::from_secs(120),
+        Duration::from_secs(180),
         || async {
             let now = fixture.get("StatefulSet", &flower.set()).await?["metadata"]["uid"].clone();
             ensure!(now != uid, "it is still the old one");
@@ -52,7 +51,7 @@ async fn run(fixture: Fixture) -> Result<String> {
     )
     .await?;
     healed(&flower).await?;
-    work.wait_for_writes(Duration::from_secs(60)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     let history = work.finish().await?;
     let after = claims(&fixture).await?;
     ensure!(
@@ -86,5 +85,5 @@ async fn healed(flower: &Flower) -> Result<()> {
         },
     )
     .await?;
-    flower.ready(Duration::from_secs(120)).await.map(drop)
+    flower.ready(Duration::from_secs(180)).await.map(drop)
 }

@@ -20,7 +20,6 @@ use crate::tenant;
 /// The `shrinks` test.
 pub const SHRINKS: Test = Test {
     name: "shrinks",
-    in_ci: false,
     description: "lowering spec.groups holds for a pinned tenant, then empties and removes the group under load; it returns with kept and with new volumes, and is backed up",
     run: |fixture| Box::pin(shrinks(fixture)),
 };
@@ -28,7 +27,6 @@ pub const SHRINKS: Test = Test {
 /// The `autoscaling` test.
 pub const AUTOSCALING: Test = Test {
     name: "autoscaling",
-    in_ci: false,
     description: "autoscaling adds a group for growing tenants, removes it again and resizes memory under load, each with an event, and never writes the spec",
     run: |fixture| Box::pin(autoscaling(fixture)),
 };

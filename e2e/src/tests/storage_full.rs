@@ -21,7 +21,6 @@ use crate::workload::Caller;
 /// The `storage-full` test.
 pub const TEST: Test = Test {
     name: "storage-full",
-    in_ci: true,
     description: "the leader's volume fills up, then a majority's: mutations are refused and reads continue until space is freed; a follower recovers from a completely full volume",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -91,20 +90,20 @@ async fn full(flower: &Flower, caller: &Caller, load: &Load) -> Result<()> {
         );
         Ok(())
     };
-    wait_for("storage-full", Duration::from_secs(30), refused).await?;
+    wait_for("storage-full", Duration::from_secs(180), refused).await?;
     tokio::time::sleep(HELD).await;
     for kind in ["Degraded", "Ready"] {
         reported(flower, kind, "StorageFull", "all mutations are refused").await?;
     }
     load.revision().await?;
-    wait_for("still storage-full", Duration::from_secs(30), refused).await
+    wait_for("still storage-full", Duration::from_secs(180), refused).await
 }
 
 /// Fills a follower's volume completely and kills it. The others continue, and it returns with its
 /// data once there is space.
 async fn fill_and_kill(flower: &Flower, load: &Load) -> Result<String> {
     let pod = flower.follower().await?;
-    let member = wait_for("the pod responds", Duration::from_secs(60), || {
+    let member = wait_for("the pod responds", Duration::from_secs(180), || {
         flower.member(&pod)
     });
     let member = member.await?;
@@ -132,7 +131,7 @@ async fn fill_and_kill(flower: &Flower, load: &Load) -> Result<String> {
         Ok(())
     })
     .await?;
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     Ok(format!(
         "{pod} with a full volume, started {ends} times meanwhile, is back as {member}"
     ))

@@ -21,7 +21,6 @@ use crate::workload::Caller;
 /// The `tenant-restore` test.
 pub const TEST: Test = Test {
     name: "tenant-restore",
-    in_ci: false,
     description: "a FlowerRestore rolls one tenant back under load and across kills of the operator and the leader, runs once, and is undone",
     run: |fixture| Box::pin(run(fixture)),
 };

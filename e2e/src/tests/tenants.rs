@@ -20,7 +20,6 @@ use crate::workload::{CallResponse, Caller, Workload};
 /// The `tenants` test.
 pub const TEST: Test = Test {
     name: "tenants",
-    in_ci: false,
     description: "FlowerPartitions adopt, move, limit and delete tenants under load and across an operator kill; bad ones lose nothing; the namespace can be deleted",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -27,7 +27,6 @@ use crate::workload::Caller;
 /// A running cluster with plaintext clients.
 pub const SWITCH: Test = Test {
     name: "tls-switch",
-    in_ci: false,
     description: "TLS is switched on, its CA is replaced, and it is switched off, without a failed call",
     run: |fixture| Box::pin(switch(fixture)),
 };
@@ -35,7 +34,6 @@ pub const SWITCH: Test = Test {
 /// A cluster that requires TLS from the start.
 pub const ROTATION: Test = Test {
     name: "tls-rotation",
-    in_ci: false,
     description: "TLS clients survive a renewal, a new CA, a second group and a provided Secret; bad certificates and plaintext are refused",
     run: |fixture| Box::pin(rotation(fixture)),
 };
@@ -55,7 +53,9 @@ async fn switch(fixture: Fixture) -> Result<String> {
         flower.reports().await?.is_empty(),
         "an admin port accepts plaintext"
     );
+    steady.wait_for_calls().await?;
     let rotated = step("new CA", rotate(&flower)).await?;
+    steady.wait_for_calls().await?;
     ensure!(
         !rotated.contains(bundle(&on)?),
         "the old CA is still trusted"
@@ -67,7 +67,7 @@ async fn switch(fixture: Fixture) -> Result<String> {
     );
     Ok(format!(
         "{}; {}",
-        steady.finish_with(0).await?,
+        steady.finish().await?,
         load.finish().await?
     ))
 }

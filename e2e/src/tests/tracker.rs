@@ -13,7 +13,6 @@ use crate::{programs, run::show};
 /// The test.
 pub const TEST: Test = Test {
     name: "tracker",
-    in_ci: false,
     description: "the tracker example serves teams in two groups to Chromium; secrets are required and rotate; private destinations need spec.app.egress.allow",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -21,7 +21,6 @@ use crate::workload::Caller;
 /// From the first release, which supports only feature level 0.
 pub const FROM_AE76E98: Test = Test {
     name: "upgrade-ae76e98",
-    in_ci: false,
     description: "CRD, operator and image go from ae76e98 to this version and back under load, with a snapshot each way, then up again to a first timer, a lock-out, a second group and tenants",
     run: |fixture| Box::pin(run(fixture, WITHOUT_TIMERS)),
 };
@@ -29,9 +28,15 @@ pub const FROM_AE76E98: Test = Test {
 /// From the second release, which supports feature levels up to 3.
 pub const FROM_26CF4D7: Test = Test {
     name: "upgrade-26cf4d7",
-    in_ci: false,
     description: "CRD, operator and image go from 26cf4d7 to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
     run: |fixture| Box::pin(run(fixture, Previous("26cf4d7"))),
+};
+
+/// From release 0.2.0, which supports feature levels up to 4 and dense storage.
+pub const FROM_DDBD74A: Test = Test {
+    name: "upgrade-ddbd74a",
+    description: "CRD, operator and image go from ddbd74a to this version and back under load, with a snapshot each way, then up again to a first timer, another rollback, a second group and tenants",
+    run: |fixture| Box::pin(run(fixture, Previous("ddbd74a"))),
 };
 
 const WITHOUT_TIMERS: Flavor = Previous("ae76e98");

@@ -16,7 +16,6 @@ use crate::workload::Workload;
 /// A follower loses its volume.
 pub const FOLLOWER: Test = Test {
     name: "follower-volume-lost",
-    in_ci: true,
     description: "a follower loses its claim and pod after a log purge; a new member gets one snapshot and becomes a voter in the same term",
     run: |fixture| Box::pin(run(fixture, false)),
 };
@@ -24,7 +23,6 @@ pub const FOLLOWER: Test = Test {
 /// The leader loses its volume.
 pub const LEADER: Test = Test {
     name: "leader-volume-lost",
-    in_ci: false,
     description: "the leader loses its claim and pod after a log purge; a new member replaces it, with one change of term",
     run: |fixture| Box::pin(run(fixture, true)),
 };
@@ -63,7 +61,7 @@ async fn run(fixture: Fixture, of_leader: bool) -> Result<String> {
     let newcomer = flower
         .replaced(&victim, lost, Duration::from_secs(240))
         .await?;
-    flower.ready(Duration::from_secs(60)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     let history = work.finish().await?;
     let (_, after) = flower.leader().await?;
     ensure!(

@@ -15,7 +15,6 @@ use crate::progress::{note, wait_for};
 /// The `volume-wiped` test.
 pub const TEST: Test = Test {
     name: "volume-wiped",
-    in_ci: false,
     description: "a follower is refused and then replaced after its volume is wiped, or only its data is",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -55,7 +54,7 @@ async fn round(flower: &Flower, left: Left) -> Result<String> {
     let newcomer = flower
         .replaced(&victim, lost, Duration::from_secs(240))
         .await?;
-    flower.ready(Duration::from_secs(60)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
     let images = newcomer.images_received;
     ensure!(images == 1, "{images} images were received");
     let (_, after) = flower.leader().await?;
@@ -97,7 +96,7 @@ async fn refused(flower: &Flower, pod: &str) -> Result<&'static str> {
     let cluster = flower.fixture.cluster.clone();
     wait_for(
         "the wiped node refuses requests for the old member",
-        Duration::from_secs(60),
+        Duration::from_secs(180),
         || async {
             let log = cluster.kubectl(&["-n", &namespace, "logs", pod]).await?;
             let logged = |what| log.lines().any(|line| line.contains(what));

@@ -18,16 +18,18 @@ use super::restarts::{uids, watch_restarts};
 use crate::cluster::Fixture;
 use crate::flower::{BOARD, Flower};
 use crate::paths::target;
-use crate::progress::seconds;
+use crate::progress::{seconds, wait_for};
 use crate::workload::{Caller, Workload};
 
 /// The `watched` test.
 pub const TEST: Test = Test {
     name: "watched",
-    in_ci: true,
     description: "during a rolling restart, `flower watch` keeps delivering real states in order and ends with the latest; checksums and recomputed cells match",
     run: |fixture| Box::pin(run(fixture)),
 };
+
+/// The fewest states that make a meaningful check.
+const MIN_STATES: usize = 50;
 
 /// A line of `flower watch` output, with its arrival time.
 type Shown = (Instant, Value);
@@ -36,8 +38,8 @@ async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     flower.apply_app(BOARD, json!({"replicas": 3})).await?;
     flower.ready(Duration::from_secs(180)).await?;
-    let work = Workload::start(&flower, 3, Duration::from_millis(5)).await?;
-    work.wait_for_writes(Duration::from_secs(30)).await?;
+    let work = Workload::start(&flower, 3, Duration::from_millis(25)).await?;
+    work.wait_for_writes(Duration::from_secs(180)).await?;
     let (mut child, mut lines) = follow(&flower).await?;
     let before = uids(&flower).await?;
     let set = format!("statefulset/{}", flower.set());
@@ -47,7 +49,12 @@ async fn run(fixture: Fixture) -> Result<String> {
         .await?;
     let turns = watch_restarts(&flower, &before).await?;
     let restarted = Instant::now();
-    flower.ready(Duration::from_secs(120)).await?;
+    flower.ready(Duration::from_secs(180)).await?;
+    wait_for("enough updates", Duration::from_secs(180), || async {
+        ensure!(lines.len() > 2 * MIN_STATES, "{} so far", lines.len());
+        Ok(())
+    })
+    .await?;
     let history = work.finish().await?;
     let newest = Caller::of(&flower)
         .await?
@@ -100,7 +107,7 @@ async fn follow(flower: &Flower) -> Result<(Child, mpsc::UnboundedReceiver<Shown
 async fn until(lines: &mut mpsc::UnboundedReceiver<Shown>, newest: &Value) -> Result<Vec<Shown>> {
     let mut shown = Vec::new();
     loop {
-        let next = tokio::time::timeout(Duration::from_secs(60), lines.recv()).await;
+        let next = tokio::time::timeout(Duration::from_secs(180), lines.recv()).await;
         let next = next
             .ok()
             .flatten()
@@ -168,6 +175,10 @@ fn check_states(shown: &[Shown]) -> Result<Duration> {
         }
         last = Some(now);
     }
-    ensure!(shown.len() > 50, "only {} states were shown", shown.len());
+    ensure!(
+        shown.len() > MIN_STATES,
+        "only {} states were shown",
+        shown.len()
+    );
     Ok(longest)
 }

@@ -12,7 +12,6 @@ use crate::tests::Test;
 /// The test.
 pub const TEST: Test = Test {
     name: "catch-up",
-    in_ci: false,
     description: "a follower with a stalled disk gets a snapshot beyond the thresholds, with progress in the status",
     run: |fixture| Box::pin(run(fixture)),
 };

@@ -13,7 +13,6 @@ use crate::tests::Test;
 /// The test.
 pub const TEST: Test = Test {
     name: "compaction",
-    in_ci: false,
     description: "after 90 % of the rows are deleted, every member compacts in turn and no call fails",
     run: |fixture| Box::pin(run(fixture)),
 };

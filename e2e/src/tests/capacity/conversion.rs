@@ -13,7 +13,6 @@ use crate::tests::Test;
 /// The test.
 pub const TEST: Test = Test {
     name: "conversion",
-    in_ci: false,
     description: "a cluster with plain state files converts them to the dense format and back, and no call fails",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -37,10 +36,11 @@ async fn run(fixture: Fixture) -> Result<String> {
         flower.change(storage(format)).await?;
         members(&flower, "the files are converted", 3, has(format)).await?;
         flower.ready(LIMIT).await?;
+        steady.wait_for_calls().await?;
     }
     Ok(format!(
         "{}; {}",
-        steady.finish_with(1).await?,
+        steady.finish().await?,
         load.finish().await?
     ))
 }

@@ -1,29 +1,30 @@
-//! The disk forecast is compared with a run that fills the volume.
+//! A full volume shows in the status, and expansion ends the outage. The forecast's accuracy is
+//! tested on virtual time, in `node/sim/tests/forecast.rs`.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, bail, ensure};
 use serde_json::json;
+use tokio::time::MissedTickBehavior;
 
-use super::{start, status};
+use super::{LIMIT, start, status};
 use crate::cluster::Fixture;
 use crate::flower::Flower;
+use crate::progress::wait_for;
 use crate::tests::Test;
 use crate::workload::Caller;
 
 /// The test.
 pub const TEST: Test = Test {
     name: "forecast",
-    in_ci: false,
-    description: "the forecast predicts within 20 % how many more writes fit, and expansion ends the outage",
+    description: "the status of a full volume has a forecast, and expansion ends the outage",
     run: |fixture| Box::pin(run(fixture)),
 };
 
-const PACE: Duration = Duration::from_millis(200);
-/// Batches written before the forecast is read.
-const WARM_UP: usize = 200;
+/// Nodes measure free space once a second, and a second's batches must fit in the reserve.
+const PACE: Duration = Duration::from_millis(100);
 /// More batches than the volume can hold.
-const MAX_BATCHES: usize = 2_000;
+const MAX_BATCHES: u32 = 2_000;
 
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
@@ -31,37 +32,32 @@ async fn run(fixture: Fixture) -> Result<String> {
     let load = start(&flower, json!({"replicas": 1, "storage": storage})).await?;
     load.wait_for_writes().await?;
     let caller = Caller::of(&flower).await?;
-    let mut pace = tokio::time::interval(PACE);
-    let mut written: Vec<Instant> = Vec::new();
-    let mut predicted = 0.0;
-    for n in 0..MAX_BATCHES {
-        pace.tick().await;
-        if n == WARM_UP {
-            let capacity = flower.leader().await?.1.capacity;
-            let forecast = capacity
-                .and_then(|now| now.forecast)
-                .context("no forecast")?;
-            // Converted to batches, so that the check does not depend on this machine's speed.
-            let recent = written
-                .iter()
-                .filter(|at| at.elapsed().as_secs() < forecast.measured_seconds);
-            let rate = recent.count() as f64 / forecast.measured_seconds as f64;
-            predicted = rate * forecast.seconds_until_full.context("not filling up")? as f64;
-        }
-        let response = caller
-            .mutate("fill", &format!("batch-{n}"), &json!({"n": n}))
-            .await?;
-        if response.body["code"] == "storage-full" {
-            break;
-        }
-        ensure!(response.status == 200, "{}", response.body);
-        written.push(Instant::now());
-    }
-    let actual = written.len().saturating_sub(WARM_UP) as f64;
-    let result = format!("forecast {predicted:.0} more batches, {actual} fitted");
-    ensure!((0.8..=1.2).contains(&(predicted / actual)), "{result}");
+    let written = fill(&caller).await?;
     status(&flower, "/daysUntilFull").await?;
     flower.change(json!({"storage": {"size": "600Mi"}})).await?;
     load.wait_for_writes().await?;
-    Ok(format!("{result}; {}", load.finish().await?))
+    Ok(format!(
+        "{written} batches fitted; {}",
+        load.finish().await?
+    ))
+}
+
+/// Writes batches until the volume is full, and returns their number.
+async fn fill(caller: &Caller) -> Result<u32> {
+    let mut pace = tokio::time::interval(PACE);
+    pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    for n in 0..MAX_BATCHES {
+        pace.tick().await;
+        let key = format!("batch-{n}");
+        let fitted = wait_for("a batch is written or rejected", LIMIT, || async {
+            let response = caller.mutate("fill", &key, &json!({"n": n})).await?;
+            let full = response.body["code"] == "storage-full";
+            ensure!(full || response.status == 200, "{}", response.body);
+            Ok(!full)
+        });
+        if !fitted.await? {
+            return Ok(n);
+        }
+    }
+    bail!("the volume holds more than {MAX_BATCHES} batches")
 }

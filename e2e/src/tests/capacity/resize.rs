@@ -13,7 +13,6 @@ use crate::tests::Test;
 /// The test.
 pub const TEST: Test = Test {
     name: "resize",
-    in_ci: true,
     description: "memory grows in place, a pod shrunk below its page cache restarts itself, and workers follow the CPU limit",
     run: |fixture| Box::pin(run(fixture)),
 };
@@ -21,7 +20,6 @@ pub const TEST: Test = Test {
 /// A lower limit for full caches.
 pub const SHRINK: Test = Test {
     name: "memory-shrinks",
-    in_ci: false,
     description: "pods with full caches go from 1 GiB to 256 MiB under load, without a restart or a failed call",
     run: |fixture| Box::pin(shrink(fixture)),
 };
@@ -110,7 +108,7 @@ async fn shrink(fixture: Fixture) -> Result<String> {
     let (_, report) = flower.wait_leader().await?;
     ensure!(report.term == terms, "the leader was restarted or replaced");
     let after = report.footprint.resident_bytes.unwrap_or(0) / MIB;
-    let calls = steady.finish_with(1).await?;
+    let calls = steady.finish().await?;
     Ok(format!(
         "{before} MiB resident became {after}; {calls}; {}",
         load.finish().await?

@@ -13,7 +13,6 @@ use crate::tests::{Test, conditions::reported, drained::node_of};
 /// The test.
 pub const TEST: Test = Test {
     name: "returning",
-    in_ci: false,
     description: "a pod that returns needing a snapshot is unready and blocks the next eviction; without a caught-up majority the cluster is not Available",
     run: |fixture| Box::pin(run(fixture)),
 };

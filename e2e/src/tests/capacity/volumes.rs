@@ -13,7 +13,6 @@ use crate::tests::{conditions::reported, storage_full::fill};
 /// The test.
 pub const TEST: Test = Test {
     name: "volumes-grow",
-    in_ci: true,
     description: "full volumes expand by storage.size and by autoGrow; another class replaces members one at a time",
     run: |fixture| Box::pin(run(fixture)),
 };
