@@ -51,15 +51,23 @@ pub async fn run(paths: &Paths) -> Result<()> {
     let client = client(paths).await?;
     let mut volumes = volumes::Volumes::new(client.clone(), paths.clone());
     let mut monitors = monitors::Monitors::new(client, paths.clone());
+    tokio::join!(
+        repeat("volumes", Duration::from_millis(300), async || volumes
+            .pass()
+            .await),
+        // This one lists all pods, which keeps the API server busy.
+        repeat("monitors", Duration::from_secs(2), async || monitors
+            .pass()
+            .await),
+    );
+    Ok(())
+}
+
+async fn repeat(what: &str, pause: Duration, mut reconcile: impl AsyncFnMut() -> Result<()>) {
     loop {
-        for (what, result) in [
-            ("volumes", volumes.pass().await),
-            ("monitors", monitors.pass().await),
-        ] {
-            if let Err(error) = result {
-                eprintln!("{} {what}: {error:#}", jiff::Timestamp::now());
-            }
+        if let Err(error) = reconcile().await {
+            eprintln!("{} {what}: {error:#}", jiff::Timestamp::now());
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        tokio::time::sleep(pause).await;
     }
 }

@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Fixture};
+use crate::cluster::Cluster;
 use crate::deploy::{OPERATOR, OPERATOR_NAMESPACE};
 
 /// An API group, a resource and a verb.
@@ -30,23 +30,16 @@ pub async fn requests(cluster: &Cluster, from: Timestamp) -> Result<Vec<Value>> 
     matching(cluster, "", from).await
 }
 
-/// Fails if the operator lacked a permission from a time on, in a test's namespace or cluster-wide.
-pub async fn ensure_no_refusals(fixture: &Fixture, from: Timestamp) -> Result<()> {
+/// Fails if the operator lacked a permission from a time on.
+pub async fn ensure_no_refusals(cluster: &Cluster, from: Timestamp) -> Result<()> {
     let forbidden = r#""authorization.k8s.io/decision":"forbid""#;
-    let mut events = matching(&fixture.cluster, forbidden, from).await?;
-    events.retain(|event| namespace(event).is_none_or(|name| name == fixture.namespace));
+    let events = matching(cluster, forbidden, from).await?;
     let refused: BTreeSet<_> = events.iter().map(permission).collect();
     ensure!(
         refused.is_empty(),
         "the operator lacks permissions: {refused:?}"
     );
     Ok(())
-}
-
-/// The namespace of a request, unless it is cluster-wide or concerns the operator's own.
-fn namespace(event: &Value) -> Option<&str> {
-    let name = event["objectRef"]["namespace"].as_str();
-    name.filter(|name| *name != OPERATOR_NAMESPACE)
 }
 
 /// The permission that a request needed.

@@ -87,15 +87,11 @@ async fn sequence(context: &Context, tests: &[&Test]) -> Vec<Row> {
     let mut shared = None;
     for (position, test) in tests.iter().enumerate() {
         let work = async {
-            let began = Timestamp::now();
             let fixture = match shared.take() {
                 Some(fixture) => fixture,
                 None => open(context, test).await?,
             };
-            let mut result = execute(test, &fixture).await;
-            if result.is_ok() {
-                result = audit::ensure_no_refusals(&fixture, began).await.and(result);
-            }
+            let result = execute(test, &fixture).await;
             if result.is_ok() && position + 1 < tests.len() {
                 shared = Some(fixture);
                 return result;
@@ -151,7 +147,7 @@ async fn close(fixture: &Fixture, result: Result<String>) -> Result<String> {
 
 /// Runs one test, and saves diagnostics if it fails.
 async fn execute(test: &Test, fixture: &Fixture) -> Result<String> {
-    let work = tokio::time::timeout(TEST_LIMIT, (test.run)(fixture.clone()));
+    let work = tokio::time::timeout(TEST_LIMIT, audited(test, fixture.clone()));
     // In a task of its own, a test that blocks or panics does not affect the others.
     let result = match tokio::spawn(progress::within(test.name, work)).await {
         Ok(Ok(result)) => result,
@@ -167,4 +163,17 @@ async fn execute(test: &Test, fixture: &Fixture) -> Result<String> {
         }
     }
     result
+}
+
+/// The test, followed by a check that the operator had every permission that it needed.
+fn audited(test: &Test, fixture: Fixture) -> impl Future<Output = Result<String>> + use<> {
+    let (run, expects_refusals) = (test.run, test.interrupts_authorization());
+    async move {
+        let began = Timestamp::now();
+        let summary = run(fixture.clone()).await?;
+        if !expects_refusals {
+            audit::ensure_no_refusals(&fixture.cluster, began).await?;
+        }
+        Ok(summary)
+    }
 }

@@ -355,7 +355,7 @@ impl Flower {
         });
         let mut all = Vec::new();
         for id in ids {
-            all.extend(processes_of(id)?);
+            all.extend(processes_of(id));
         }
         Ok(all)
     }
@@ -377,7 +377,7 @@ pub async fn report(address: &str, token: &str) -> Result<Report> {
 }
 
 /// The processes of a container, by its cgroup.
-fn processes_of(container: &str) -> Result<Vec<i32>> {
+fn processes_of(container: &str) -> Vec<i32> {
     let base = PathBuf::from("/sys/fs/cgroup");
     let tree = if base.join("pids").is_dir() {
         base.join("pids")
@@ -386,18 +386,22 @@ fn processes_of(container: &str) -> Result<Vec<i32>> {
     };
     let mut folders = vec![tree.join("flower-e2e")];
     while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(&folder)?
+        // Other tests' pods come and go meanwhile.
+        for entry in std::fs::read_dir(&folder)
+            .into_iter()
+            .flatten()
             .flatten()
             .filter(|entry| entry.path().is_dir())
         {
             if entry.file_name().to_string_lossy().contains(container) {
-                let text = std::fs::read_to_string(entry.path().join("cgroup.procs"))?;
-                return Ok(text.lines().filter_map(|line| line.parse().ok()).collect());
+                let text =
+                    std::fs::read_to_string(entry.path().join("cgroup.procs")).unwrap_or_default();
+                return text.lines().filter_map(|line| line.parse().ok()).collect();
             }
             folders.push(entry.path());
         }
     }
-    Ok(Vec::new())
+    Vec::new()
 }
 
 /// Merges one JSON object into another. A null removes the key.

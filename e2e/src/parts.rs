@@ -60,9 +60,6 @@ pub const DEFAULT: Part = Part {
     name: "default",
     builds_tests: true,
     checks: &[
-        FORMAT,
-        JAVASCRIPT,
-        TYPES,
         Check::function("unit-tests", |_| {
             Box::pin(rust_tests::execute(Selection::Default))
         }),
@@ -75,7 +72,11 @@ pub const DEFAULT: Part = Part {
         }),
         Check::function("alert-rules", |_| Box::pin(charts::alert_rules())),
     ],
+    // Clippy locks the build folder, so it comes after the Rust tests have started.
     background: &[
+        FORMAT,
+        JAVASCRIPT,
+        TYPES,
         Check::function("kubernetes-programs", |run| {
             Box::pin(checks::kubernetes_programs(run))
         }),
@@ -156,7 +157,7 @@ pub const ALL: &[Part] = &[
         name: "simulation",
         builds_tests: true,
         checks: &[
-            Check::function("fresh-simulation", |_| {
+            Check::function("fresh-seeds", |_| {
                 Box::pin(async {
                     checks::simulate(&format!("--seed {} --budget 1200", fresh_seed())).await
                 })
@@ -293,11 +294,10 @@ pub const ALL: &[Part] = &[
         name: "backups",
         concurrent: &[
             &[t::backup::S3S],
+            &[t::backup::SEAWEEDFS],
             &[t::auto_restore::TEST],
             &[t::plugin::TEST],
         ],
-        // Two clusters of two groups each would not fit the nodes twice.
-        exclusive: &[t::backup::SEAWEEDFS],
         ..EMPTY
     },
     Part {

@@ -106,6 +106,7 @@ pub async fn write(rows: &[Row], all: bool, parts: &[&str], filter: &[String]) -
     };
     let file = target().join("e2e-report.json");
     let text = serde_json::to_string_pretty(&report)?;
+    std::fs::create_dir_all(target())?;
     std::fs::write(&file, text).with_context(|| format!("writing {}", file.display()))?;
     Ok(file)
 }
@@ -117,7 +118,7 @@ async fn git(args: &[&str]) -> String {
     printed.map_or_else(|_| "unknown".to_owned(), |text| text.trim().to_owned())
 }
 
-/// Prints the failures, the table and the counts; true when nothing failed.
+/// Prints the failures, the table and the counts; true when something passed and nothing failed.
 pub fn table(rows: &[Row]) -> bool {
     for row in rows.iter().filter(|row| row.outcome == Outcome::Failed) {
         println!("\n{} failed: {}", row.name, row.summary);
@@ -141,5 +142,5 @@ pub fn table(rows: &[Row]) -> bool {
         count(Outcome::Skipped),
     );
     println!("\n{passed} passed, {failed} failed, {skipped} skipped");
-    failed == 0
+    passed > 0 && failed == 0
 }

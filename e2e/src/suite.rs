@@ -1,10 +1,11 @@
 //! `cargo e2e test`: selects and runs checks and cluster tests, and prints a table of the results.
 
+use std::io::Write as _;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Instant;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail};
 use clap::builder::PossibleValuesParser;
 
 use crate::checks::{Check, Context};
@@ -69,20 +70,17 @@ impl Options {
     }
 }
 
-/// Runs or lists the selected tests; true when none failed.
+/// Runs or lists the selected tests; true when some passed and none failed.
 pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
     let mut selected = options.parts();
-    // A mistyped name must not pass because another one matches.
     for word in &options.filter {
-        let mut names = selected.iter().flat_map(|part| names(part));
-        ensure!(
-            names.any(|name| name.contains(word.as_str())),
-            "no selected test matches '{word}'; `cargo e2e test --list` shows the names"
-        );
+        check_name(word, &selected)?;
     }
     selected.retain(|part| names(part).any(|name| options.wants(name)));
     if options.list {
-        selected.iter().for_each(|part| list(part, options));
+        let text: String = selected.iter().map(|part| list(part, options)).collect();
+        // A reader such as `head` may close the pipe early.
+        let _ = std::io::stdout().write_all(text.as_bytes());
         return Ok(true);
     }
     let context = Context::new(paths, options.dist.clone());
@@ -102,9 +100,10 @@ pub async fn run(paths: &Paths, options: &Options) -> Result<bool> {
         }
     }
     let names: Vec<_> = selected.iter().map(|part| part.name).collect();
-    let file = report::write(&rows, options.all, &names, &options.filter).await?;
+    let whole = options.all && options.filter.is_empty();
+    let file = report::write(&rows, whole, &names, &options.filter).await?;
     println!("\nJSON report: {}", file.display());
-    if !options.all {
+    if !whole {
         println!("This was not the whole suite; --list shows the parts of --all.");
     }
     let passed = report::table(&rows);
@@ -122,13 +121,32 @@ fn names(part: &Part) -> impl Iterator<Item = &'static str> {
     checks.chain(part.tests().map(|test| test.name))
 }
 
-fn list(part: &Part, options: &Options) {
+/// Rejects a word that selects nothing, which must not pass because another word matches.
+fn check_name(word: &str, selected: &[&Part]) -> Result<()> {
+    let matches = |part: &Part| names(part).any(|name| name.contains(word));
+    let part = parts::ALL.iter().find(|part| part.name == word);
+    if selected.iter().any(|part| matches(part)) {
+        if part.is_some_and(|part| names(part).any(|name| !name.contains(word))) {
+            heading(&format!(
+                "'{word}' selects tests by name; use `--part {word}` for the whole part"
+            ));
+        }
+        return Ok(());
+    }
+    let advice = match (parts::ALL.iter().find(|part| matches(part)), part) {
+        (_, Some(_)) => format!("use `--part {word}`"),
+        (Some(other), _) => format!("the part {} has one", other.name),
+        (None, None) => "`cargo e2e test --list` shows the names".to_owned(),
+    };
+    bail!("no selected test matches '{word}'; {advice}")
+}
+
+fn list(part: &Part, options: &Options) -> String {
     let checks = part.all_checks().map(|check| (check.name, ""));
     let tests = part.tests().map(|test| (test.name, test.description));
-    for (name, description) in checks.chain(tests).filter(|(name, _)| options.wants(name)) {
-        let line = format!("{name:<26}{:<17}{description}", part.name);
-        println!("{}", line.trim_end());
-    }
+    let wanted = checks.chain(tests).filter(|(name, _)| options.wants(name));
+    let lines = wanted.map(|(name, text)| format!("{name:<26}{:<17}{text}", part.name));
+    lines.map(|line| format!("{}\n", line.trim_end())).collect()
 }
 
 async fn run_part(context: &Context, options: &Options, part: &Part) -> Vec<Row> {
@@ -159,4 +177,32 @@ async fn run_checks(context: &Context, options: &Options, checks: &[Check]) -> V
         rows.push(Row::timed(check.name, check.run(context)).await);
     }
     rows
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn names_are_unique() {
+        let mut seen = BTreeSet::new();
+        for name in parts::ALL.iter().flat_map(names) {
+            assert!(seen.insert(name), "{name} appears twice");
+        }
+    }
+
+    #[test]
+    fn a_word_that_selects_nothing_is_an_error_with_advice() {
+        let error = |word| {
+            check_name(word, &[&parts::DEFAULT])
+                .unwrap_err()
+                .to_string()
+        };
+        assert!(check_name("grow", &[&parts::DEFAULT]).is_ok());
+        assert!(error("backups").ends_with("use `--part backups`"));
+        assert!(error("cordon").ends_with("the part nodes has one"));
+        assert!(error("grwos").ends_with("shows the names"));
+    }
 }

@@ -91,6 +91,13 @@ pub enum Installs {
 }
 
 impl Test {
+    /// Whether it replaces the operator's roles or restarts the API server, which refuses requests
+    /// until it has loaded them.
+    pub fn interrupts_authorization(&self) -> bool {
+        let tests = [adoption::TEST, faults::API_GONE, etcd_restored::TEST];
+        self.installs() != Installs::Nothing || tests.iter().any(|test| test.name == self.name)
+    }
+
     /// The build that replaces the test images for this test.
     pub fn installs(&self) -> Installs {
         if [release::CHARTS.name, release::PLAIN.name].contains(&self.name) {

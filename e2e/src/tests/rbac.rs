@@ -1,5 +1,5 @@
 //! The operator's service account is bound only to the chart's role, and uses every permission.
-//! The test exercises them all itself. [`audit::ensure_no_refusals`] finds missing ones.
+//! The test needs no other test for that. [`audit::ensure_no_refusals`] finds missing ones.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
