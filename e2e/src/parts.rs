@@ -81,9 +81,10 @@ pub const DEFAULT: Part = Part {
             Box::pin(checks::kubernetes_programs(run))
         }),
         LINTS,
+        // Nextest does not run these. The simulator needs flags that rustdoc does not get.
         Check::command(
             "doc-tests",
-            "nice -n 19 cargo test --quiet {packages} --doc",
+            "nice -n 19 cargo test --quiet {packages} --exclude=flower-sim --doc",
         ),
         Check::function("simulation", |_| {
             Box::pin(checks::simulate("--seed 1 --seeds 20"))
