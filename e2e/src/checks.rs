@@ -17,7 +17,7 @@ use crate::{build, dist, programs};
 /// Output lines with these phrases carry figures and go into the report.
 const FIGURES: [&str; 3] = ["fresh reads of others", " from seed ", " inputs reached "];
 
-/// What the checks and tests of one run share.
+/// The state that the checks and tests of one run share.
 pub struct Context {
     /// The local cluster's state folder.
     pub paths: Paths,

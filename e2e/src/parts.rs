@@ -44,7 +44,7 @@ pub const TEST_BUILD: Check = Check::function("test-build", |_| {
     Box::pin(async { build::tests().await.map(|()| String::new()) })
 });
 
-/// What `--quick` runs.
+/// The checks of `--quick`.
 pub const QUICK: Part = Part {
     name: "quick",
     builds_tests: true,
@@ -55,7 +55,7 @@ pub const QUICK: Part = Part {
     ..EMPTY
 };
 
-/// What runs without options. Long sequences of cluster tests come first.
+/// The part that runs without options. Long sequences of cluster tests come first.
 pub const DEFAULT: Part = Part {
     name: "default",
     builds_tests: true,
