@@ -253,6 +253,14 @@ async fn add(lead: &Running, new: &Running) {
         lead.consensus().add_learner(&call).await
     })
     .await;
+    // The leader's view of its configuration can lag behind the response.
+    until("the learner is listed", || lists(lead, new.member())).await;
+}
+
+/// Whether a node's configuration has this member.
+fn lists(node: &Running, member: MemberId) -> bool {
+    let configuration = node.consensus().report().configuration;
+    configuration.is_some_and(|known| known.members.contains_key(&member))
 }
 
 async fn promote(lead: &Running, new: &Running) {
@@ -384,6 +392,7 @@ async fn refuses_a_wiped_directory_in_place_of_an_existing_member() {
         member: old,
     };
     changed(async || lead.consensus().remove(&remove).await).await;
+    until("the old member is gone", || !lists(lead, old)).await;
     let members = lead.consensus().report().configuration.unwrap().members;
     assert!(members.len() == 3 && !members.contains_key(&old));
     nodes.push(wiped);
