@@ -266,6 +266,11 @@ fn lists(node: &Running, member: MemberId) -> bool {
 async fn promote(lead: &Running, new: &Running) {
     let of = of(lead, new);
     changed(async || lead.consensus().promote(&of).await).await;
+    until("the member is a voter", || {
+        let configuration = lead.consensus().report().configuration;
+        configuration.is_some_and(|known| !known.is_joint() && known.is_voter(new.member()))
+    })
+    .await;
 }
 
 fn of(lead: &Running, other: &Running) -> OfMember {
@@ -475,6 +480,7 @@ async fn a_group_grows_to_five_and_shrinks_to_three_under_writes() {
         let gone = nodes.pop().unwrap();
         let call = of(&nodes[0], &gone);
         changed(async || nodes[0].consensus().remove(&call).await).await;
+        until("the member is gone", || !lists(&nodes[0], gone.member())).await;
         // Removing it again is a no-op, but a call planned against the old configuration fails.
         let again = of(&nodes[0], &gone);
         changed(async || nodes[0].consensus().remove(&again).await).await;
