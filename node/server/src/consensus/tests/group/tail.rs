@@ -14,7 +14,7 @@ async fn replicated_entries_leave_memory_long_before_the_log_is_purged() {
     }
     for node in &nodes {
         let log = || node.consensus().0.log.reader().stats();
-        // The last entry counts only once it is flushed, which can be after it is applied.
+        // The size can briefly lack the last entry, even after that is applied.
         until("the log has all entries, and the tail only some", || {
             let stats = log();
             stats.log_bytes > 8 * BYTES as u64 && stats.tail_bytes < stats.log_bytes * 3 / 4
