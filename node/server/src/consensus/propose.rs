@@ -97,7 +97,7 @@ impl Consensus {
         let _alone = self.0.proposing.lock().await;
         let entry = Arc::new(entry);
         loop {
-            let (stages, appended, flushed) = Stages::new();
+            let (stages, mut appended, flushed) = Stages::new();
             let (responder, mut complete) = ProgressResponder::complete_only();
             let proposed = Proposed {
                 entry: entry.clone(),
@@ -113,17 +113,25 @@ impl Consensus {
                 .responder(responder)
                 .await
                 .map_err(|_| self.gone())?;
+            let proposal = |position, complete| Proposal {
+                position,
+                flushed: FlushedSignal(flushed),
+                applied: AppliedSignal {
+                    complete,
+                    consensus: self.clone(),
+                },
+            };
             let refused = tokio::select! {
                 biased;
-                Ok(position) = appended => {
-                    return Ok(Proposal {
-                        position,
-                        flushed: FlushedSignal(flushed),
-                        applied: AppliedSignal { complete, consensus: self.clone() },
-                    });
-                }
+                Ok(position) = &mut appended => return Ok(proposal(position, complete)),
                 result = &mut complete => result.map_err(|_| self.gone())?,
             };
+            // If this thread was preempted between the two polls, both may have resolved since.
+            if let Ok(position) = appended.try_recv() {
+                let (done, complete) = oneshot::channel();
+                let _ = done.send(refused);
+                return Ok(proposal(position, complete));
+            }
             match refused {
                 Err(ClientWriteError::ForwardToLeader(ForwardToLeader {
                     reason: ForwardReason::LeaseExpired,
