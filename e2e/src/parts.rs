@@ -1,4 +1,4 @@
-//! The parts of the test suite. Each takes at most 40 minutes on two cores.
+//! The parts of the test suite. Each must take at most 40 minutes on two cores.
 
 use crate::checks::{self, Check, fresh_seed};
 use crate::rust_tests::{self, Selection};

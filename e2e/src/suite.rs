@@ -21,7 +21,7 @@ pub struct Options {
     /// Run every part, which takes hours
     #[arg(long)]
     all: bool,
-    /// Run this part of --all, in at most 40 minutes; may be repeated
+    /// Run this part of --all; may be repeated
     #[arg(
         long,
         value_name = "NAME",
