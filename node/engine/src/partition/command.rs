@@ -70,6 +70,8 @@ pub enum Command {
     /// Like [`Change::Create`] with the application, at this epoch and above this revision. The
     /// named migrations count as finished, because its rows start in their final form.
     CreateMigrated(Partition, u64, Revision, Vec<String>),
+    /// Like [`Self::EnableTenantOperations`], for [`FeatureLevel::WORKFLOWS`].
+    EnableWorkflows,
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -153,6 +155,7 @@ impl Command {
             | Self::Succeed(_)
             | Self::CreateMigrated(..)
             | Self::SetFirstTimeline(_) => FeatureLevel::TENANTS,
+            Self::EnableWorkflows => FeatureLevel::WORKFLOWS,
         }
     }
 
@@ -262,7 +265,7 @@ pub fn execute(
             ));
         }
         Command::SetQuota(partition, record) => step.set_quota(partition, *record)?,
-        Command::EnableTenantOperations => {}
+        Command::EnableTenantOperations | Command::EnableWorkflows => {}
         Command::Restore(partition, id, change) => step.restore(partition, id, change)?,
         Command::StartCanary(partition, bundle) => step.start_canary(partition, bundle)?,
         Command::StopCanaries => step.stop_canaries()?,

@@ -203,14 +203,13 @@ impl Registrar<'_> {
         drop(view);
         // An older release would accept the bundle, and then fail to run it.
         for bundle in &bundles {
-            if self
-                .group
-                .stored(flower_engine::deploy::feature_level(bundle))?
-                >= flower_api::features::FeatureLevel::TENANTS
-            {
-                let enable = Command::EnableTenantOperations;
-                self.cluster.run_in(group, enable, deadline).await?;
-            }
+            let level = flower_engine::deploy::feature_level(bundle);
+            let enable = match self.group.stored(level)? {
+                flower_api::features::FeatureLevel::WORKFLOWS => Command::EnableWorkflows,
+                flower_api::features::FeatureLevel::TENANTS => Command::EnableTenantOperations,
+                _ => continue,
+            };
+            self.cluster.run_in(group, enable, deadline).await?;
         }
         self.cluster
             .run_in(group, Command::Configure(config, bundles), deadline)

@@ -4,7 +4,7 @@ use flower_api::{admin::code, features::FeatureLevel, wire::Problem};
 use flower_engine::{
     PatchBuilder, Space, View, ViewError,
     key::meta,
-    partition::Command::EnableTenantOperations,
+    partition::Command::{EnableTenantOperations, EnableWorkflows},
     sequencer::{Command, Prepared},
 };
 
@@ -22,7 +22,7 @@ pub(super) fn gate(
 ) -> Result<Prepared, ViewError> {
     let level = work.feature_level();
     let needs_level = matches!(prepared, Prepared::Commit { .. })
-        || matches!(work, Command::Partitions(command) if **command == EnableTenantOperations);
+        || matches!(work, Command::Partitions(command) if matches!(**command, EnableTenantOperations | EnableWorkflows));
     if !needs_level || is_enabled(view, level)? {
         return Ok(prepared);
     }
