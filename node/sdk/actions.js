@@ -34,23 +34,28 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
       throw new TypeError(`import ${kind} by name: import { ${kind} } from "@flower/sdk"`);
     }
     const options = /** @type {Options} */ (given);
-    refuseUnknown(options, [...known, "timeoutMs", "managesPartitions"], kind);
+    refuseUnknown(options, [...known, "timeoutMs", "managesPartitions", "strictRetries"], kind);
     /** @type {(option: string, fallback: number, max: number) => number} */
     const integer = (option, fallback, max) => {
       const value = options[option] ?? fallback;
       if (typeof value === "number" && Number.isInteger(value) && value >= 1 && value <= max) return value;
       throw new TypeError(`${kind}: ${option} must be an integer from 1 to ${max}`);
     };
-    const { managesPartitions = false, allow } = options;
-    if (typeof managesPartitions !== "boolean") throw new TypeError(`${kind}: managesPartitions must be true or false`);
+    /** @param {string} option */
+    const flag = (option) => {
+      const { [option]: value = false } = options;
+      if (typeof value === "boolean") return value;
+      throw new TypeError(`${kind}: ${option} must be true or false`);
+    };
     const spec = {
       ...signatureOf(kind, options),
       endpoint: kind === "endpoint",
       timeoutMs: integer("timeoutMs", 30_000, MAX_TIMEOUT_MS),
-      managesPartitions,
+      managesPartitions: flag("managesPartitions"),
+      strictRetries: flag("strictRetries"),
     };
     const retries = { attempts: integer("attempts", 10, 1_000_000), backoffMs: integer("backoffMs", 1_000, 3_600_000) };
-    return { [KIND]: kind, spec, retries, handler, allow };
+    return { [KIND]: kind, spec, retries, handler, allow: options.allow };
   }
 
   /**

@@ -443,13 +443,26 @@ export function migration<Name extends string, F extends Fields>(
 /** Arguments may be omitted if none is required. */
 type ArgsAnd<A, Options> = {} extends A ? [args?: A, options?: Options] : [args: A, options?: Options];
 
+/** A value after it has been stored as JSON, which turns a `Date` into a string. */
+export type StepResult<R> = R extends { toJSON(): infer J } ? J : R extends string | number ? R : R extends object ? { [K in keyof R]: StepResult<R[K]> } : R;
+
 /** The context of an action or an endpoint. Its calls run as the service, so no `allow` rule applies to them. */
 export interface Context {
   /** The caller of an action. It is `service` for a scheduled one, and `anonymous` in an endpoint. */
   readonly caller: Caller;
   readonly partition: string;
   /** The job of a scheduled action. Its id is the same in every attempt, and unique in the partition. */
-  readonly job: { readonly id: string; readonly attempt: number } | null;
+  readonly job: {
+    readonly id: string;
+    readonly attempt: number;
+    /** A UUID for other services. It is the same in every attempt, and differs between databases. */
+    readonly idempotencyKey: string;
+  } | null;
+  /**
+   * Runs `run` and stores its result with the job, as JSON. A later attempt gets that result without
+   * running it. Each step of an action needs its own name. Outside a job, `run` always runs.
+   */
+  step<R>(name: string, run: () => R | Promise<R>): Promise<StepResult<R>>;
   /** Runs an exported query, which sees every earlier write. `partition` needs `managesPartitions`. */
   query<A, R>(query: Declared<"query", A, R>, ...rest: ArgsAnd<NoInfer<A>, { partition?: string }>): Promise<R>;
   /** Runs an exported mutation. Calls of it with the same `key` take effect once, and share a result. */
@@ -472,6 +485,8 @@ export interface RunOptions {
   timeoutMs?: number;
   /** Lets it create partitions, and call functions in any partition. */
   managesPartitions?: boolean;
+  /** Fails, instead of warning, when a retry or a repeated `key` calls a mutation with different arguments. */
+  strictRetries?: boolean;
 }
 
 /** A declared action; export it under its name. */

@@ -53,6 +53,16 @@ fn actions_and_endpoints_work_on_clusters() {
 }
 
 #[test]
+fn retries_keep_steps_and_report_different_arguments() {
+    node_test("retries.mjs");
+}
+
+#[test]
+fn logs_keep_errors_whole() {
+    node_test("errors.mjs");
+}
+
+#[test]
 fn actions_use_npm_packages_and_web_crypto() {
     node_test("actions-packages.mjs");
 }

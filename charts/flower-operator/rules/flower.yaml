@@ -136,6 +136,14 @@ groups:
           summary: Jobs of {{ or $labels.timer $labels.queue }} in {{ $labels.namespace }}/{{ $labels.flower_cluster }} have failed
           description: They have used all their attempts and will not run again until they are retried.
           runbook_url: RUNBOOKS/FlowerJobsFailed.md
+      - alert: FlowerRetryMismatch
+        expr: sum by (namespace, flower_cluster) (increase(flower_retry_mismatches_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: An action in {{ $labels.namespace }}/{{ $labels.flower_cluster }} repeated a mutation with different arguments
+          description: The repeated call was not applied, so the data may not show what the action did.
+          runbook_url: RUNBOOKS/FlowerRetryMismatch.md
       - alert: FlowerPartitionsFailed
         expr: min by (namespace, flower_cluster, flower_group) (flower_partitions_failed) > 0
         for: 5m

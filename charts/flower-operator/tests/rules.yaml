@@ -268,6 +268,22 @@ tests:
               summary: Jobs of mail in shop/orders have failed
               description: They have used all their attempts and will not run again until they are retried.
               runbook_url: RUNBOOKS/FlowerJobsFailed.md
+  - name: RetryMismatch
+    interval: 1m
+    input_series:
+      - series: flower_retry_mismatches_total{namespace="shop", flower_cluster="orders", pod="orders-g0-0"}
+        values: 0x10 1x80
+    alert_rule_test:
+      - { eval_time: 10m, alertname: FlowerRetryMismatch, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: FlowerRetryMismatch
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: An action in shop/orders repeated a mutation with different arguments
+              description: The repeated call was not applied, so the data may not show what the action did.
+              runbook_url: RUNBOOKS/FlowerRetryMismatch.md
+      - { eval_time: 80m, alertname: FlowerRetryMismatch, exp_alerts: [] }
   - name: PartitionsFailed
     interval: 1m
     input_series:

@@ -17,11 +17,17 @@ pub const MAX_VARIABLES: usize = 128;
 pub const MAX_TIMEOUT_MS: u64 = 600_000;
 /// The lease of a scheduled action, which its node renews while it runs.
 pub const LEASE_MS: u64 = 10_000;
+/// The size of the names and JSON results of all steps of one job.
+pub const MAX_STEPS_BYTES: usize = 256 << 10;
 
 /// Error code: a declared variable or secret has no value on the node.
 pub const MISSING_VARIABLE: &str = "missing-variable";
 /// Error code: an action has exceeded its time limit.
 pub const TIMED_OUT: &str = "action-timeout";
+/// Error code: an action with `strictRetries` has repeated a mutation with different arguments.
+pub const DIFFERENT_ARGUMENTS: &str = "different-arguments";
+/// Error code: the result of a step can never be stored.
+pub const INVALID_STEP: &str = "invalid-step";
 
 /// An asynchronous function that runs outside any transaction.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -50,6 +56,9 @@ pub struct Action {
     /// Whether it may create partitions, and call functions in partitions other than its own.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub manages_partitions: bool,
+    /// Whether it fails when it repeats a mutation with different arguments.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub strict_retries: bool,
 }
 
 impl Action {

@@ -42,6 +42,9 @@ pub struct Manifest {
 impl Manifest {
     /// The feature level that a group needs to run the bundle.
     pub fn feature_level(&self) -> FeatureLevel {
+        if self.actions.values().any(|action| action.strict_retries) {
+            return FeatureLevel::WORKFLOWS;
+        }
         if self.derived.values().any(|value| value.version.is_some())
             || self
                 .functions

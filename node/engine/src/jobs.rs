@@ -12,6 +12,7 @@ mod methods;
 pub mod migration;
 mod queue;
 pub(crate) mod schema;
+mod steps;
 mod store;
 mod timer;
 
@@ -29,6 +30,7 @@ use crate::{
 };
 pub use admin::{list, summaries};
 pub use declarations::Declarations;
+pub use steps::supports_steps;
 pub(crate) use store::Store;
 pub use timer::{Due, upcoming};
 

@@ -108,3 +108,12 @@ pub(crate) fn derived_depth(most: usize, path: &str) -> CallError {
     let detail = format!("the dependency chain has more than {most} derived values: {path}");
     CallError::Refused(Problem::new(409, code::DERIVED_DEPTH, title, detail))
 }
+
+/// Shortens a message to at most `bytes`, and marks it if that removes anything.
+pub(crate) fn truncate(text: &mut String, bytes: usize) {
+    const MARKER: &str = "… (truncated)";
+    if text.len() > bytes {
+        text.truncate(text.floor_char_boundary(bytes - MARKER.len()));
+        text.push_str(MARKER);
+    }
+}

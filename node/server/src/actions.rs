@@ -7,6 +7,7 @@ mod crypto;
 pub(crate) mod fetch;
 mod requests;
 mod scheduled;
+mod steps;
 
 use std::{
     collections::{BTreeMap, VecDeque},
@@ -34,6 +35,7 @@ use flower_engine::{
 };
 use futures::FutureExt;
 use parking_lot::Mutex;
+use prometheus::IntCounter;
 use rand::{Rng, rngs::StdRng};
 
 use crate::{
@@ -46,6 +48,7 @@ use crate::{
 pub(crate) use budget::Slot;
 use budget::{Budget, Reservation};
 use requests::{Context, Pending};
+use scheduled::Attempt;
 
 /// Bundles that stay in memory.
 const BUNDLES: usize = 2;
@@ -74,8 +77,8 @@ pub(crate) struct Invocation {
     pub subject: String,
     /// JSON of the arguments, or of the request.
     pub input: String,
-    /// The id and attempt of its job, if it was scheduled.
-    pub job: Option<(String, u64)>,
+    /// Present if it was scheduled.
+    pub job: Option<Attempt>,
     pub scope: LogScope,
 }
 
@@ -88,6 +91,7 @@ pub(crate) struct Actions {
     bundles: Mutex<VecDeque<Arc<Deployment>>>,
     random: Mutex<StdRng>,
     last: AtomicU64,
+    retry_mismatches: IntCounter,
 }
 
 impl Actions {
@@ -108,6 +112,7 @@ impl Actions {
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
             last: AtomicU64::new(0),
+            retry_mismatches: metrics.functions.retry_mismatches.clone(),
         });
         if !group.options.write.hold_jobs {
             group
@@ -250,11 +255,15 @@ impl Actions {
             variables: variables
                 .as_ref()
                 .map_or_else(|_| BTreeMap::new(), Clone::clone),
-            job: call.job.as_ref().map(|(id, attempt)| (&**id, *attempt)),
+            job: call.job.as_ref().map(|job| (&*job.id, job.attempt)),
             now_ms: group.agreed_time.clock.wall_ms(),
             entropy: self.random.lock().random(),
         };
-        let run = Run::new(manifest, &group.settings.limits, start)?;
+        let mut run = Run::new(manifest, &group.settings.limits, start)?;
+        if let Some(job) = &call.job {
+            run.resume_job(job.idempotency_key(call).as_deref(), &job.steps);
+        }
+        let _steps = self.reserve(call.job.as_ref().map_or(0, Attempt::steps_bytes))?;
         report.declared = true;
         let values = variables.map_err(|missing| misconfigured(&call.name, missing.detail))?;
         let _input = self.reserve(input.len() + values.values().map(String::len).sum::<usize>())?;
@@ -262,8 +271,14 @@ impl Actions {
         let deadline = group.now() + Duration::from_millis(declared.timeout_ms);
         let context = Context::new(self, call, &declared, run.redactor(), deadline)?;
         let mut pending = Pending::new(context);
-        let steps = self.drive(call, run, &deployment, (&mut pending, deadline), report);
+        let steps = async {
+            let result = self
+                .drive(call, run, &deployment, (&mut pending, deadline), report)
+                .await;
+            pending.finish(result.is_ok()).await.and(result)
+        };
         let ended = group.env.until(deadline, steps).await;
+        report.console.extend(pending.take_warnings());
         match ended {
             Some(Ok(response)) if call.endpoint => {
                 self.fetcher.check_response(&call.name, response)
@@ -298,11 +313,11 @@ impl Actions {
             };
             let step;
             (run, step) = self.on_worker(call, deadline, work).await?;
+            report.console.extend(pending.take_warnings());
             report.console.extend(step.console);
             pending.update(step.requests, &step.cancelled)?;
             if let Some(outcome) = step.outcome {
-                let result = outcome?;
-                return pending.check_finished().map(|()| result);
+                return outcome;
             }
             let mut settled = Some(pending.next().await.ok_or_else(|| {
                 broken(
@@ -312,7 +327,7 @@ impl Actions {
             })?);
             while let Some((id, outcome)) = settled {
                 let now_ms = self.node.group.agreed_time.clock.wall_ms();
-                retained.push(self.reserve(run.settle(id, outcome, now_ms))?);
+                retained.push(self.reserve(run.settle(id, outcome?, now_ms))?);
                 settled = pending.next().now_or_never().flatten();
             }
         }
@@ -338,7 +353,9 @@ impl Actions {
             let begun = clock.mono();
             (work(isolates, deadline), clock.mono() - begun)
         };
-        let (result, time) = group.action_workers.run_request(request, timed).await?;
+        let limit_ms = group.settings.limits.for_build().wall_ms;
+        let ran = group.action_workers.run_request(request, timed).await;
+        let (result, time) = ran.map_err(|problem| interrupted(&call.name, limit_ms, problem))?;
         group.workers.meters().charge(call.partition.name(), time);
         Ok(result)
     }
@@ -347,6 +364,21 @@ impl Actions {
 /// Marks the error of an action that may have had effects, so that no client repeats it unasked.
 fn started(mut problem: Box<Problem>) -> Box<Problem> {
     (problem.retryable, problem.outcome) = (false, flower_api::wire::Outcome::Unknown);
+    problem
+}
+
+/// Rewords the errors of a worker, which assume a transaction and say that nothing was written.
+fn interrupted(name: &str, limit_ms: u64, mut problem: Box<Problem>) -> Box<Problem> {
+    let what = match &*problem.code {
+        code::BUDGET => {
+            problem.setting = Some("FLOWER_LIMIT_BUILD_WALL_MS".into());
+            format!("exceeded the time limit of {limit_ms} ms for computing without waiting")
+        }
+        code::TIMEOUT => "timed out while it waited for the worker that runs actions".to_owned(),
+        _ => return problem,
+    };
+    problem.detail =
+        format!("{name} {what}; its earlier mutations and fetches, if any, have taken effect");
     problem
 }
 

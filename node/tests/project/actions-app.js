@@ -30,8 +30,6 @@ export const markAndRead = action({ args, allow: "users", errors: { refused: 409
   await ctx.mutation(markInternally, { tag }),
   await ctx.query(marks, { tag }),
 ]);
-export const forgetful = action((ctx) => void ctx.mutation(mark, { tag: "forgotten" }));
-export const forgetsFetch = action((ctx) => void fetch(`${service.get(ctx)}/forgotten`));
 
 export const markIfOpen = mutation({ internal: true, errors: { closed: 409 } }, (tx) => {
   if (!tx.marks.byTag.range({ tag: "open" }).first()) throw fault("closed");
@@ -96,6 +94,7 @@ export const echo = endpoint(async (ctx, request) => {
   return new Response(await request.arrayBuffer(), { status: 201, headers: own });
 });
 export const page = endpoint(() => new Response("<script>1</script>", { headers: { "content-type": "text/html" } }));
+export const sized = endpoint((_, { method }) => new Response(method === "HEAD" ? null : "abc", { headers: { "content-length": "7" } }));
 export const hook = endpoint(async (ctx, request) => Response.json(await ctx.mutation(mark, { tag: "hook" }, { key: await request.text() })));
 export const broken = endpoint(() => {
   throw new Error("broken on purpose");

@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { connect } from "node:http2";
+import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { admin, until } from "../client/dev-cluster.mjs";
 import { bodies, dev, dotenv, isDone, KEY, mockService, serve } from "./actions-support.mjs";
@@ -40,6 +42,20 @@ await test("two groups", async (t) => {
         assert.equal(response.status, 404, prefix);
       }
     }
+  });
+
+  await t.test("HEAD gets the headers of GET and no body, over both versions of HTTP", async (t) => {
+    const session = connect(cluster.url);
+    t.after(() => session.close());
+    for (const [name, status, length] of [["page", 200, /^18$/], ["sized", 200, /^7$/], ["nothing", 404, /^[1-9]/]]) {
+      const path = `/v1/p/far/http/${name}`;
+      const old = await fetch(`${cluster.url}${path}`, { method: "HEAD" });
+      const stream = session.request({ ":method": "HEAD", ":path": path });
+      const [[headers], body] = await Promise.all([once(stream, "response"), text(stream)]);
+      assert.deepEqual([old.status, headers[":status"], body], [status, status, ""]);
+      for (const value of [old.headers.get("content-length"), headers["content-length"]]) assert.match(value, length);
+    }
+    assert.equal((await fetch(`${cluster.url}/v1/p/far/http/sized`)).headers.get("content-length"), "3");
   });
 
   await t.test("an endpoint's failures have clear statuses, and a repeated delivery has one effect", async () => {

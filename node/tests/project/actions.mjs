@@ -49,8 +49,6 @@ await test("one node", async (t) => {
     assert.deepEqual(await ann.action("markAndRead", { tag: "own" }), ["service", [0]]);
     const { code, problem } = await ann.action("markAndRead", { tag: "refused" }).catch((error) => error);
     assert.deepEqual([code, problem.status, problem.data], ["fault:refused", 409, { tag: "refused" }]);
-    await assert.rejects(db.action("forgetful"), { outcome: "unknown", message: /returned before mutation mark finished/ });
-    await assert.rejects(db.action("forgetsFetch"), { outcome: "unknown", message: /returned before a fetch finished/ });
   });
 
   await t.test("a keyed mutation runs again after a fault, and then never again", async () => {

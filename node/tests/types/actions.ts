@@ -34,6 +34,14 @@ const charge = action(
   },
 );
 const ping = action(async () => {});
+action({ strictRetries: true }, async (ctx) => {
+  const paid = await ctx.step("pay", async () => ({ key: ctx.job?.idempotencyKey, at: new Date(), cents: [1] }));
+  const stored: { key?: string; at: string; cents: number[] } = paid;
+  // @ts-expect-error: a stored date is a string.
+  paid.at.getTime();
+  // @ts-expect-error: a step takes a function.
+  await ctx.step("pay", Promise.resolve(stored));
+});
 // @ts-expect-error: an action's rule cannot read the database.
 action({ allow: (_caller, _args, db) => db }, () => {});
 

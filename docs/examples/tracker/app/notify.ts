@@ -6,16 +6,17 @@ const token = secret("NOTIFY_TOKEN");
 /** Tells another service about a new issue. Flower retries it if it throws. */
 export const notify = action(
   { args: { issue: t.id("issues"), title: t.text(200) }, internal: true, timeoutMs: 10_000 },
-  async (ctx, { issue, title }) => {
-    const response = await fetch(url.get(ctx), {
-      method: "POST",
-      headers: {
-        authorization: `Bearer ${token.get(ctx)}`,
-        "content-type": "application/json",
-        "idempotency-key": `${ctx.partition}/${ctx.job?.id}`,
-      },
-      body: JSON.stringify({ team: ctx.partition, issue, title }),
-    });
-    if (!response.ok) throw new Error(`the notification got status ${response.status}: ${await response.text()}`);
-  },
+  (ctx, { issue, title }) =>
+    ctx.step("notify", async () => {
+      const response = await fetch(url.get(ctx), {
+        method: "POST",
+        headers: {
+          authorization: `Bearer ${token.get(ctx)}`,
+          "content-type": "application/json",
+          "idempotency-key": ctx.job?.idempotencyKey ?? crypto.randomUUID(),
+        },
+        body: JSON.stringify({ team: ctx.partition, issue, title }),
+      });
+      if (!response.ok) throw new Error(`the notification got status ${response.status}: ${await response.text()}`);
+    }),
 );

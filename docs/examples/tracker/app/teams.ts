@@ -32,7 +32,7 @@ export const reserve = mutation({ args, internal: true }, (tx, { name, founder }
 });
 
 export const provision = action(
-  { args: { ...args, team: t.id("teams") }, internal: true, managesPartitions: true },
+  { args: { ...args, team: t.id("teams") }, internal: true, managesPartitions: true, strictRetries: true },
   async (ctx, { team, name, founder }) => {
     await ctx.createPartition(name, { quota: { storedBytes: 100_000_000 } });
     await ctx.mutation(addAdmin, founder, { partition: name });

@@ -1,11 +1,33 @@
 //! The stored names of jobs: hidden tables, counters and cron records.
 
-use flower_api::{Revision, jobs::Kind};
+use flower_api::{Revision, export::Line, jobs::Kind, plain};
+use serde_json::{Map, Value};
 
 use super::key::meta;
 
 /// The number of records that a table's job count is split into.
 pub(crate) const COUNT_SHARDS: u64 = 16;
+
+/// The field of a job's row that maps the names of its steps to the JSON text of their results.
+/// No manifest declares it, so that a bundle from an earlier release has the same tables.
+pub(crate) const STEPS: &str = "steps";
+
+/// Whether a row is a job with well-formed steps.
+pub(crate) fn has_steps(table: &str, row: &Map<String, Value>) -> bool {
+    let steps = || row.get(STEPS).and_then(Value::as_object);
+    is_hidden(table) && steps().is_some_and(|steps| steps.values().all(Value::is_string))
+}
+
+/// Whether these lines of an export contain a job with steps.
+pub(crate) fn export_has_steps(lines: &str) -> bool {
+    let mut candidates = lines.lines().filter(|line| line.contains("\"__queue_"));
+    candidates.any(|line| match serde_json::from_str(line) {
+        Ok(Line::Row(row)) => {
+            plain::object(row.value.get()).is_ok_and(|fields| has_steps(&row.table, &fields))
+        }
+        _ => false,
+    })
+}
 
 pub(crate) fn table_name(kind: Kind, name: &str) -> String {
     format!("__{kind}_{name}")

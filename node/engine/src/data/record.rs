@@ -16,6 +16,7 @@ use serde_json::{Map, Value, value::RawValue};
 
 use super::{
     codec,
+    jobs::{STEPS, has_steps},
     range::ROW_TAIL,
     types::{self, Errors},
 };
@@ -172,6 +173,7 @@ pub(crate) fn with_defaults(table: &Table, mut body: String) -> Option<String> {
 /// # Errors
 /// A message for the developer.
 pub(crate) fn canonical(name: &str, table: &Table, row: &mut Row) -> Result<String, String> {
+    let steps = has_steps(name, row).then(|| row.shift_remove_entry(STEPS));
     types::validate_row(table, row)
         .map_err(|errors| format!("invalid row for {name}: {}", Errors(errors).text()))?;
     let mut pairs = table.fields.iter().zip(&*row);
@@ -185,6 +187,7 @@ pub(crate) fn canonical(name: &str, table: &Table, row: &mut Row) -> Result<Stri
         }
         *row = ordered;
     }
+    row.extend(steps.flatten());
     serde_json::to_string(row)
         .map_err(|e| format!("a row of {name} cannot be represented as JSON: {e}"))
 }

@@ -81,6 +81,9 @@ impl Fitting {
         if !self.renamed.is_empty() {
             record::rename(&self.renamed, row.to_mut());
         }
+        if crate::data::jobs::has_steps(&self.table, &row) {
+            row.to_mut().remove(crate::data::jobs::STEPS);
+        }
         types::check_fields(&self.fields, &row, "", &mut errors);
         if errors.0.is_empty() {
             return None;

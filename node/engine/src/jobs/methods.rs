@@ -27,7 +27,8 @@ impl Transaction {
     /// Calls a method of a timer or queue. The arguments and the result are JSON.
     pub fn job(&mut self, name: &str, method: &str, value: &str, options: &str) -> Result<String> {
         let bytes = value.len().max(options.len());
-        if bytes > MAX_PAYLOAD_BYTES {
+        // Steps have their own limit.
+        if bytes > MAX_PAYLOAD_BYTES && method != "step" {
             let detail = format!(
                 "an argument of {name}.{method} has {bytes} bytes; the limit is \
                  {MAX_PAYLOAD_BYTES}. Store the data in a row and pass its id"
@@ -89,6 +90,21 @@ impl Store<'_> {
                 let job = self.leased(&value)?;
                 self.release(&job, options.due(self.now)?, options.error()?)?
                     .into()
+            }
+            // Like a release after the last attempt.
+            "fail" if self.is_action() => {
+                let error = Options::new(options, &["error"])?.error()?;
+                let job = self.leased(&value)?;
+                self.end_lease(&job, None, error)?.into()
+            }
+            "step" if self.is_action() => {
+                let (Some(name), Some(result)) =
+                    (options["name"].as_str(), options["result"].as_str())
+                else {
+                    return invalid("expected { name, result }");
+                };
+                let job = self.leased(&value)?;
+                self.save_step(&job, name, result)?.into()
             }
             "ack" => {
                 let job = self.leased(&value)?;

@@ -57,7 +57,7 @@ impl Store<'_> {
         new.due_at = Some(self.now + lease_ms);
         // Unlike the attempt count, the revision keeps increasing after a retry or an import.
         new.token = Some(self.tx.stamp.revision.0);
-        let message = json!({
+        let mut message = json!({
             "id": new.id,
             "key": new.key,
             "body": new.payload,
@@ -65,6 +65,10 @@ impl Store<'_> {
             "lease": { "id": new.id, "token": new.token },
             "expiresAt": new.due_at,
         });
+        if self.is_action() {
+            message["createdAt"] = job.created_at.into();
+            message["steps"] = json!(self.steps(job)?);
+        }
         self.update(job, new).map(|()| Some(message))
     }
 
@@ -155,11 +159,20 @@ impl Store<'_> {
         at: Option<u64>,
         error: Option<String>,
     ) -> Result<()> {
+        let backoff = self.declaration.retry_at(job.attempts, self.now);
+        self.end_lease(job, backoff.map(|backoff| at.unwrap_or(backoff)), error)
+    }
+
+    /// Without a due time, the message becomes a dead letter.
+    pub(super) fn end_lease(
+        &mut self,
+        job: &Job,
+        due_at: Option<u64>,
+        error: Option<String>,
+    ) -> Result<()> {
         if self.replacement(job)?.is_some() {
             return self.finish(job);
         }
-        let backoff = self.declaration.retry_at(job.attempts, self.now);
-        let due_at = backoff.map(|backoff| at.unwrap_or(backoff));
         self.update(
             job,
             Job {

@@ -2,11 +2,16 @@
 
 use flower_api::jobs::{Declaration, Job, Kind};
 use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_64;
 
 use super::{counts::Counts, cron, schema::BY_KEY};
 use crate::{
     Space,
-    data::jobs::{count_key, cron_key, table_name},
+    data::{
+        codec::IDS_PER_REVISION,
+        jobs::{count_key, cron_key, table_name},
+    },
+    problem::truncate,
     txn::{
         cursor::Wanted,
         transaction::{Result, Transaction, damaged},
@@ -40,6 +45,11 @@ impl<'a> Store<'a> {
 
     pub(super) fn is_cron(&self) -> bool {
         self.declaration.kind == Kind::Cron
+    }
+
+    /// Whether this is the queue of a scheduled action.
+    pub(super) fn is_action(&self) -> bool {
+        self.tx.deployment.manifest.actions.contains_key(self.name)
     }
 
     pub(super) fn get(&mut self, id: &str) -> Result<Option<Job>> {
@@ -79,21 +89,30 @@ impl<'a> Store<'a> {
     }
 
     pub(super) fn insert(&mut self, job: &Job) -> Result<String> {
-        let id = self.write(job, Transaction::insert)?;
+        // An action's idempotency key is derived from its id, which therefore has a random part.
+        // A field for the key would be lost whenever a node of release 0.2.0 rewrote the row.
+        let random = xxh3_64(&self.tx.stamp.seed.to_le_bytes()) as u32 % (IDS_PER_REVISION / 2);
+        let first = if self.is_action() { random } else { 0 };
+        let id = self.write(&encode(job)?, |tx, table, row| {
+            tx.insert_from(first, table, row)
+        })?;
         self.count(None, Some(job))?;
         Ok(id)
     }
 
     pub(super) fn update(&mut self, old: &Job, mut new: Job) -> Result<()> {
         if let Some(error) = &mut new.error {
-            error.truncate(error.floor_char_boundary(ERROR_BYTES));
+            truncate(error, ERROR_BYTES);
         }
         if self.is_cron() {
             return self
                 .tx
                 .put(Space::Meta, cron_key(self.name), Some(encode(&new)?.into()));
         }
-        self.write(&new, |tx, table, row| tx.replace(table, &old.id, row))?;
+        // A patch, so that the job keeps its steps.
+        self.write(&encode(&new)?, |tx, table, row| {
+            tx.patch(table, &old.id, row, &[])
+        })?;
         self.count(Some(old), Some(&new))
     }
 
@@ -104,14 +123,13 @@ impl<'a> Store<'a> {
 
     /// Lifts the row size limit: payloads have their own, and a message that outgrew the limit
     /// when it was claimed would block its queue.
-    fn write<T>(
+    pub(super) fn write<T>(
         &mut self,
-        job: &Job,
+        row: &str,
         write: impl FnOnce(&mut Transaction, &str, &str) -> Result<T>,
     ) -> Result<T> {
-        let row = encode(job)?;
         let limit = std::mem::replace(&mut self.tx.limits.record_bytes, u64::MAX);
-        let written = write(self.tx, &self.table, &row);
+        let written = write(self.tx, &self.table, row);
         self.tx.limits.record_bytes = limit;
         written
     }

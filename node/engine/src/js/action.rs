@@ -157,6 +157,14 @@ impl Run {
         })
     }
 
+    /// Gives a scheduled action its job's idempotency key, and the JSON text of the steps that
+    /// earlier attempts have stored. Call it before the first step.
+    pub fn resume_job(&mut self, idempotency_key: Option<&str>, steps: &BTreeMap<String, String>) {
+        let stored = json!({ "idempotencyKey": idempotency_key, "steps": steps });
+        let (_, start) = &mut self.events[0];
+        start.insert_str(1, &format!("\"stored\":{stored},"));
+    }
+
     /// Adds the outcome of a request: a value, or an error with a `name` and a `message`. Returns
     /// the number of bytes that this retains.
     pub fn settle(&mut self, id: u64, outcome: Result<Value, Value>, now_ms: u64) -> usize {

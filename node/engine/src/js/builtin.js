@@ -87,8 +87,8 @@
           if (typeof changes !== "object") throw new TypeError("a migration returns the fields to change, or nothing");
           tx[table].patch(id, changes);
         } catch (error) {
-          const { name = "Error", message = String(error), stack } = Object(error);
-          throw { name, message: `row ${id}: ${message}`, stack };
+          const { name = "Error", message = String(error), stack, cause, errors } = Object(error);
+          throw { name, message: `row ${id}: ${message}`, stack, cause, errors };
         }
       }
       return { rows: rows.length, last: rows.at(-1)?.id };

@@ -25,8 +25,8 @@ use crate::{
     txn::cursor::BAD_CURSOR,
 };
 
-/// Characters of a thrown error that are kept.
-const LOG_CHARS: usize = 4_000;
+/// Bytes of a thrown error that are kept.
+const LOG_BYTES: usize = 4_000;
 
 /// The name of the error that a violation of a unique index throws.
 pub(super) const UNIQUE_ERROR: &str = "UniqueError";
@@ -264,8 +264,15 @@ fn error(name: &str, json: &str, bad_cursor: bool) -> Failure {
     if let Some(over) = derived_limit(&thrown) {
         return over.into();
     }
-    let text = format!("{}: {}\n{}", thrown.name, thrown.message, thrown.stack);
-    broken(name, text.chars().take(LOG_CHARS).collect::<String>())
+    // A long message leaves room for the stack and the causes.
+    let mut text = format!("{}: {}", thrown.name, thrown.message);
+    problem::truncate(
+        &mut text,
+        LOG_BYTES - thrown.stack.len().min(LOG_BYTES / 2) - 1,
+    );
+    text = format!("{text}\n{}", thrown.stack);
+    problem::truncate(&mut text, LOG_BYTES);
+    broken(name, text)
 }
 
 /// Converts an uncaught limit error of a derived value. Like a call's own limit errors, it names

@@ -6,7 +6,7 @@ use flower_api::logs::Line;
 use rquickjs::{Ctx, Error, Function};
 
 use super::meter::Meter;
-use crate::LogScope;
+use crate::{LogScope, problem::truncate};
 
 /// The most lines that one call may log.
 pub(super) const MOST_LINES: usize = 100;
@@ -14,8 +14,7 @@ const LINE_BYTES: usize = 4 << 10;
 
 /// Truncates a line and writes it to the node's log.
 pub(super) fn emit(line: &mut Line) {
-    line.text
-        .truncate(line.text.floor_char_boundary(LINE_BYTES));
+    truncate(&mut line.text, LINE_BYTES);
     line.text.shrink_to_fit();
     let (text, _span) = (&line.text, LogScope::enter());
     match line.level.as_str() {
@@ -31,14 +30,23 @@ pub(super) fn function<'js>(ctx: &Ctx<'js>, meter: &Rc<Meter>) -> Result<Functio
     let meter = Rc::clone(meter);
     Function::new(ctx.clone(), move |level: String, mut text: String| {
         let mut lines = meter.console.borrow_mut();
-        if lines.len() >= MOST_LINES {
-            return;
-        }
-        // A secret that starts within the part that is kept must stay whole.
-        text.truncate(text.floor_char_boundary(LINE_BYTES + 3 * super::action::MAX_VALUE_BYTES));
-        text.shrink_to_fit();
-        let mut line = Line { level, text };
+        let mut line = match lines.len() {
+            ..MOST_LINES => {
+                // A secret that starts within the part that is kept must stay whole.
+                truncate(&mut text, LINE_BYTES + 4 * super::action::MAX_VALUE_BYTES);
+                text.shrink_to_fit();
+                Line { level, text }
+            }
+            MOST_LINES => Line {
+                level: "warn".into(),
+                text: format!(
+                    "further output of this call is omitted; the limit is {MOST_LINES} lines"
+                ),
+            },
+            _ => return,
+        };
         if !meter.in_action.get() {
+            line.text = meter.source.locate(line.text);
             emit(&mut line);
         }
         lines.push(line);

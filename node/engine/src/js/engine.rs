@@ -26,6 +26,7 @@ use super::{
 const PRELUDE: &str = include_str!("prelude.js");
 const LOCALE: &str = include_str!("locale.js");
 const JSON: &str = include_str!("json.js");
+const FORMAT: &str = include_str!("format.js");
 const BUILTIN: &str = include_str!("builtin.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
@@ -372,6 +373,7 @@ fn prepare(
     script(ctx, "locale.js", LOCALE)?.call::<_, ()>((collate,))?;
     // Before the prelude, so that it captures the native `JSON.stringify`.
     let encode: Function = script(ctx, "json.js", JSON)?.call((encoder,))?;
+    let format: Object = script(ctx, "format.js", FORMAT)?.call(())?;
     let prelude: Function = script(ctx, "prelude.js", PRELUDE)?;
     let (extensions, native) = globals.prepare(ctx, meter, slot)?;
     for entry in native
@@ -381,11 +383,11 @@ fn prepare(
     {
         natives.push(entry?.1);
     }
-    let stamp: Object = prelude.call((charge, log, ambient, extensions, native))?;
+    let stamp: Object = prelude.call((charge, log, ambient, extensions, native, format.clone()))?;
     let runtime: Function = script(ctx, "runtime.js", RUNTIME)?;
     let begin: Function = stamp.get("begin")?;
     let builtins: Function = script(ctx, "builtin.js", BUILTIN)?;
-    let runtime: Object = runtime.call((host, stamp, encode, builtins))?;
+    let runtime: Object = runtime.call((host, stamp, encode, builtins, format))?;
     let invoke: Function = runtime.get("invoke")?;
     for (name, source) in SDK_PARTS {
         evaluate(ctx, name, source).map_err(|why| Exception::throw_message(ctx, &why))?;

@@ -117,17 +117,16 @@ pub(super) fn functions<'js>(
     );
     acts!(host, ctx, slot, "caller", |db| db.read_caller());
     acts!(host, ctx, slot, "deny", |db, name: String| db.deny(&name));
-    // Cached, because thousands of cells can fail at the same call site.
-    let messages = RefCell::new(BTreeMap::new());
-    acts!(host, ctx, slot, "notAFunction", |db, stack: String| {
+    // Cached, because thousands of cells can fail at the same call site. It needs no transaction,
+    // since an action has none.
+    let (messages, meter) = (RefCell::new(BTreeMap::new()), Rc::clone(meter));
+    let not_a_function = move |stack: String| {
         let site = callee::Site::of(&stack);
-        let message = || callee::message(&db.deployment.source, site);
-        Ok(messages
-            .borrow_mut()
-            .entry(site)
-            .or_insert_with(message)
-            .clone())
-    });
+        let message = || callee::message(meter.source.text(), site);
+        let mut messages = messages.borrow_mut();
+        messages.entry(site).or_insert_with(message).clone()
+    };
+    host.set("notAFunction", Function::new(ctx.clone(), not_a_function)?)?;
     Ok(host)
 }
 

@@ -5,11 +5,7 @@ mod actions;
 mod owner;
 mod timers;
 
-use std::{
-    cell::{OnceCell, RefCell},
-    rc::Rc,
-    sync::Arc,
-};
+use std::{cell::RefCell, rc::Rc, sync::Arc};
 
 use flower_api::{
     access::Caller,
@@ -25,7 +21,6 @@ use super::{
     engine::{Engine, Outcome},
     host::{Running, Slot},
     meter::Meter,
-    source_map::SourceMap,
 };
 use crate::{
     LogScope,
@@ -60,8 +55,6 @@ pub struct Isolate {
     slot: Slot,
     meter: Rc<Meter>,
     deployment: Arc<Deployment>,
-    /// Parsed at the first exception.
-    source_map: OnceCell<SourceMap>,
     layout: deploy::Layout,
     limits: Limits,
     calls: u32,
@@ -85,6 +78,7 @@ impl Isolate {
         let meter = Rc::new(Meter::new(limits));
         let slot: Slot = Rc::new(RefCell::new(None));
         meter.begin(limits, &Deadline::never());
+        meter.source.set(&deployment.source);
         let engine = Engine::new(&meter, &slot, &deployment.source)?;
         engine.load(&deployment.source)?;
         engine.serve(&deployment.manifest)?;
@@ -93,7 +87,6 @@ impl Isolate {
             engine,
             slot,
             meter,
-            source_map: OnceCell::new(),
             layout: deploy::Layout::of(&deployment),
             deployment,
             limits: *limits,
@@ -120,11 +113,7 @@ impl Isolate {
 
     /// Points the stack trace of a failure at the source files.
     fn locate(&self, mut failure: Failure) -> Failure {
-        let map = || {
-            self.source_map
-                .get_or_init(|| SourceMap::of(&self.deployment.source))
-        };
-        failure.log = failure.log.map(|text| map().translate(&text));
+        failure.log = failure.log.map(|text| self.meter.source.locate(text));
         failure
     }
 

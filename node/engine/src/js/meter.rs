@@ -11,7 +11,7 @@ use crate::{
     problem,
 };
 
-use super::{promises::Promises, stack::Stack};
+use super::{promises::Promises, source_map::Source, stack::Stack};
 
 /// Operations per unit of gas, which is also QuickJS's interrupt polling interval.
 pub(super) const OPERATIONS: u64 = 10_000;
@@ -50,6 +50,7 @@ pub(super) struct Meter {
     deadline: RefCell<Deadline>,
     pub stack: Stack,
     pub promises: Promises,
+    pub source: Source,
     /// The console output of the running evaluation.
     pub console: RefCell<Vec<Line>>,
     /// Whether this isolate runs actions, and so has no transaction.
@@ -72,6 +73,7 @@ impl Meter {
             deadline: RefCell::default(),
             stack: Stack::new(limits.stack_bytes),
             promises: Promises::default(),
+            source: Source::default(),
             console: RefCell::default(),
             in_action: Cell::new(false),
             failing_in: Cell::new(None),

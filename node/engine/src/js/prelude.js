@@ -7,7 +7,8 @@
 // after it ends the call; the node waits that long before it gives a worker up.
 // `ambient()` notes that the call read its clock or a random number.
 // `extensions` are the scripts in globals/ that the bundle needs, and `native` their host functions.
-(function (charge, log, ambient, extensions, native) {
+// `format` comes from format.js.
+(function (charge, log, ambient, extensions, native, format) {
   "use strict";
   const { apply, construct, ownKeys } = Reflect;
   const { defineProperty, freeze, getOwnPropertyDescriptor, getPrototypeOf } = Object;
@@ -590,25 +591,9 @@
 
   // --- a console, for the node's log --------------------------------------------------------
 
-  // Keeps values visible that JSON would turn into null or {}.
-  function visible(_key, value) {
-    if (value instanceof Set) return { Set: [...value] };
-    if (value instanceof Map) return { Map: [...value] };
-    const finite = typeof value !== "number" || value - value === 0;
-    return finite && typeof value !== "bigint" && !(value instanceof Promise) ? value : String(value);
-  }
-  function shown(value) {
-    if (typeof value === "string" || typeof value === "number") return `${value}`;
-    try {
-      if (value instanceof Error) return `${value.name}: ${value.message}`;
-      return JSON.stringify(value, visible) ?? String(value);
-    } catch {
-      return "(cannot be shown)";
-    }
-  }
   const console = {};
   for (const level of ["debug", "log", "info", "warn", "error"]) {
-    console[level] = (...values) => log(level, values.map(shown).join(" ").toWellFormed());
+    console[level] = (...values) => log(level, values.map((value) => format.show(value)).join(" ").toWellFormed());
   }
   hide(globalThis, "console", console);
 

@@ -1,7 +1,7 @@
 // The database API and the entry points for calls. Evaluated once in each context, after the
 // prelude. `host` holds the functions of host.rs, `stamp` is the prelude's clock and random
-// numbers, `encode` comes from json.js, and `builtins` from builtin.js.
-(function (host, stamp, encode, builtins) {
+// numbers, `encode` comes from json.js, `builtins` from builtin.js, and `format` from format.js.
+(function (host, stamp, encode, builtins, format) {
   "use strict";
   const KIND = Symbol.for("flower.kind");
   const { stringify } = JSON;
@@ -550,15 +550,15 @@
   function thrown(error) {
     try {
       if (typeof error === "object" && error !== null) {
-        const { name, message, stack, code, data } = error;
+        const { name, message, code, data } = error;
         if (error[KIND] === "fault") {
           const invalid = invalidFault(error);
           return invalid ? problem("e", invalid) : problem("f", { name: code, message, data });
         }
         return problem("e", {
-          name: String(name),
-          message: messageOf(error),
-          stack: String(stack ?? ""),
+          name: String(name ?? "Error"),
+          message: message === undefined ? `it threw ${format.show(error)}` : messageOf(error),
+          stack: format.trace(error),
         });
       }
       return problem("e", { name: "Error", message: `it threw ${String(error)}`, stack: "" });

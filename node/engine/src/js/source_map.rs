@@ -1,5 +1,7 @@
 //! Maps positions in a bundle to its source files, through an inline source map.
 
+use std::{cell::OnceCell, fmt, sync::Arc};
+
 use sourcemap::{DecodedMap, SourceMapBuilder};
 
 use super::engine::BUNDLE_NAME;
@@ -41,6 +43,38 @@ pub fn compact(bundle: &str) -> Option<String> {
     }
     let url = compacted.into_sourcemap().to_data_url().ok()?;
     Some(format!("{code}{COMMENT}{url}\n"))
+}
+
+/// The bundle that an isolate has loaded, for messages that refer to its code.
+#[derive(Default)]
+pub(super) struct Source {
+    text: OnceCell<Arc<str>>,
+    /// Parsed for the first stack trace.
+    map: OnceCell<SourceMap>,
+}
+
+impl Source {
+    pub fn set(&self, bundle: &Arc<str>) {
+        self.text.get_or_init(|| bundle.clone());
+    }
+
+    pub fn text(&self) -> &str {
+        self.text.get().map_or("", |text| text)
+    }
+
+    /// Points the stack traces in a message at the source files.
+    pub fn locate(&self, message: String) -> String {
+        match message.contains(BUNDLE_NAME) {
+            true => (self.map.get_or_init(|| SourceMap::of(self.text()))).translate(&message),
+            false => message,
+        }
+    }
+}
+
+impl fmt::Debug for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Source").finish_non_exhaustive()
+    }
 }
 
 /// A bundle's source map. Without a valid one, positions stay as they are.

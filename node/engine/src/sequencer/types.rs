@@ -196,6 +196,10 @@ impl Command {
                 manifest: Some(manifest),
                 ..
             }) => manifest.feature_level(),
+            Self::Import(import) if crate::data::jobs::export_has_steps(&import.lines) => {
+                FeatureLevel::WORKFLOWS
+            }
+            Self::In(_, inner) => inner.feature_level(),
             Self::Stage(_, manifest) => manifest.feature_level().max(FeatureLevel::APPLICATIONS),
             Self::Partitions(command) => command.feature_level(),
             _ => FeatureLevel::BASE,

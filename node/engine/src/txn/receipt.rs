@@ -3,6 +3,7 @@
 //! mutations run.
 
 mod early;
+mod fields;
 pub(crate) mod shards;
 
 use std::{fmt, ops::Bound, str::FromStr};
@@ -27,6 +28,7 @@ use crate::{
 };
 
 pub use early::judge_retention;
+pub use fields::{changed_fields, record_with_fields};
 
 /// Format of receipts on disk; the byte after the revision.
 const FORMAT: u8 = 1;

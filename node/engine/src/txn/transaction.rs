@@ -259,6 +259,11 @@ impl Transaction {
 
     /// Inserts a row and returns its id.
     pub fn insert(&mut self, table: &str, json: &str) -> Result<String> {
+        self.insert_from(0, table, json)
+    }
+
+    /// Like [`Self::insert`], with the counter in the id starting at `first`.
+    pub(crate) fn insert_from(&mut self, first: u32, table: &str, json: &str) -> Result<String> {
         let deployment = self.writable(table)?;
         declared(&deployment, table)?;
         let row = self.parsed(table, json)?;
@@ -266,7 +271,7 @@ impl Transaction {
             let why = format!("{table}.insert: ids are generated; leave 'id' out");
             return Err(DbError::Wrong(why));
         }
-        let id = codec::mint_id(self.stamp.revision, self.minted).ok_or_else(|| {
+        let id = codec::mint_id(self.stamp.revision, first + self.minted).ok_or_else(|| {
             DbError::Wrong(format!("{table}.insert: too many inserts in one call"))
         })?;
         self.minted += 1;

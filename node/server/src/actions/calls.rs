@@ -8,8 +8,11 @@ use std::{
 
 use axum::body::Body;
 use bytes::Bytes;
-use flower_api::wire::{Outcome, Problem, code, header};
-use flower_engine::{LogScope, partition::Partition};
+use flower_api::{
+    actions::DIFFERENT_ARGUMENTS,
+    wire::{Outcome, Problem, code, header},
+};
+use flower_engine::{LogScope, js::action::Failed, partition::Partition};
 use http::Method;
 use rand::Rng;
 use serde::Deserialize;
@@ -23,6 +26,7 @@ use crate::net::{otlp, problem::malformed};
 const PATIENCE: Duration = Duration::from_secs(15);
 /// The number of times that a mutation runs under one key if it keeps ending in a declared fault.
 const MAX_FAULTS: usize = 100;
+const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
@@ -39,7 +43,7 @@ pub(super) struct Call {
 impl Call {
     /// The idempotency key that every attempt of a job, or every call with this `key`, shares.
     pub fn lasting_key(&self, action: &Invocation) -> Option<String> {
-        let job = action.job.as_ref().map(|(id, _)| id);
+        let job = action.job.as_ref().map(|job| &job.id);
         job.or(self.key.as_ref())?;
         let from = (action.partition.name(), &action.name, &action.subject, job);
         let identity = json!([
@@ -70,35 +74,102 @@ pub(super) async fn query(context: &Context, call: Call) -> Result<String> {
     context.check_partition().and(result)
 }
 
+/// Runs a mutation, unless an earlier call with the same lasting key has. The outer error ends the
+/// action.
+///
 /// A declared fault has a receipt but writes nothing, so a later attempt runs the mutation again
 /// under the next key in a sequence.
-pub(super) async fn mutation(context: &Context, call: Call) -> Result<String> {
-    let (sender, partition) = (Sender::of(context), call.partition(context)?);
+pub(super) async fn mutation(
+    context: &Context,
+    call: Call,
+) -> std::result::Result<Result<String>, Failed> {
+    let (sender, group) = (Sender::of(context), &context.actions.node.group);
+    let partition = match call.partition(context) {
+        Ok(partition) => partition,
+        Err(problem) => return Ok(Err(problem)),
+    };
     let Some(key) = call.lasting_key(&context.call) else {
         let key = context.actions.new_key();
-        return sender
+        return Ok(sender
             .mutate(&partition, (&call.name, &key), call.args)
-            .await;
+            .await);
     };
-    let mut faults = 0;
+    let (mut faults, deadline) = (0, group.now() + PATIENCE);
     loop {
         let key = format!("{key}.{faults}");
         let sent = sender.mutate(&partition, (&call.name, &key), call.args.clone());
         let (result, is_old) = match sent.await {
-            // An earlier attempt made this call with other arguments, such as the time.
-            Err(problem) if problem.code == code::KEY_REUSED => {
-                (sender.outcome(&partition, &key).await, true)
+            Err(reused) if reused.code == code::KEY_REUSED => {
+                let result = match sender.outcome(&partition, &key).await {
+                    Ok(Some(result)) => result,
+                    Ok(None) if group.now() < deadline => {
+                        group.env.sleep(FIRST_PAUSE).await;
+                        continue;
+                    }
+                    Ok(None) => return Ok(Err(lost())),
+                    Err(problem) => return Ok(Err(problem)),
+                };
+                if !is_fault(&result) {
+                    report_mismatch(context, &call, &reused)?;
+                }
+                (result, true)
             }
             result => (result, sender.replayed.load(Ordering::Relaxed)),
         };
         faults += 1;
-        let is_fault = result
-            .as_ref()
-            .is_err_and(|problem| problem.code.starts_with("fault:"));
-        if !(is_old && is_fault && faults < MAX_FAULTS) {
-            return result;
+        if !(is_old && is_fault(&result) && faults < MAX_FAULTS) {
+            return Ok(result);
         }
     }
+}
+
+fn is_fault(result: &Result<String>) -> bool {
+    result
+        .as_ref()
+        .is_err_and(|problem| problem.code.starts_with("fault:"))
+}
+
+/// Reports that a call was not applied because an earlier one with other arguments has its key.
+/// Arguments can hold secrets, so it names only the fields.
+fn report_mismatch(
+    context: &Context,
+    call: &Call,
+    reused: &Problem,
+) -> std::result::Result<(), Failed> {
+    context.actions.retry_mismatches.inc();
+    let fields = reused
+        .data
+        .as_ref()
+        .and_then(|data| data["fields"].as_array());
+    let fields = Vec::from_iter(
+        fields
+            .into_iter()
+            .flatten()
+            .filter_map(|field| field.as_str()),
+    );
+    let fields = match fields.is_empty() {
+        true => String::new(),
+        false => format!(" ({})", fields.join(", ")),
+    };
+    let (earlier, advice) = match context.call.job {
+        Some(_) => (
+            "an earlier attempt",
+            "Compute them in ctx.step(), or give the call another key",
+        ),
+        None => (
+            "an earlier call with this key",
+            "Give each distinct call its own key",
+        ),
+    };
+    let what = format!(
+        "it called {} with different arguments{fields} than {earlier}, so this call was not applied",
+        call.name
+    );
+    if context.strict_retries {
+        return Err(context.failure(DIFFERENT_ARGUMENTS, &format!("{what}. {advice}")));
+    }
+    context.warn(&format!("{what} and returned the first result. {advice}"));
+    Ok(())
 }
 
 fn result_not_kept() -> Box<Problem> {
@@ -156,25 +227,29 @@ impl<'a> Sender<'a> {
             .await
     }
 
-    /// The stored outcome of a mutation.
-    async fn outcome(&self, partition: &Partition, key: &str) -> Result<String> {
+    /// The stored outcome of a mutation; `None` if it is still running, or has ended without one.
+    async fn outcome(&self, partition: &Partition, key: &str) -> Result<Option<Result<String>>> {
         #[derive(Deserialize)]
         #[serde(rename_all = "camelCase")]
         struct Receipt {
             result: Option<Box<RawValue>>,
-            result_kept: bool,
+            result_kept: Option<bool>,
             problem: Option<Box<Problem>>,
         }
         let path = format!("/v1/p/{partition}/receipts/{key}");
-        let receipt = self.send(&path, &[], None).await?;
+        let receipt = match self.send(&path, &[], None).await {
+            Err(problem) if problem.code == code::UNKNOWN_RECEIPT => return Ok(None),
+            receipt => receipt?,
+        };
         let receipt: Receipt = serde_json::from_str(&receipt).map_err(|_| lost())?;
-        match (receipt.problem, receipt.result_kept) {
-            (Some(fault), _) => Err(fault),
-            (None, false) => Err(result_not_kept()),
-            (None, true) => Ok(receipt
+        Ok(match (receipt.problem, receipt.result_kept) {
+            (Some(fault), _) => Some(Err(fault)),
+            (None, None) => None,
+            (None, Some(false)) => Some(Err(result_not_kept())),
+            (None, Some(true)) => Some(Ok(receipt
                 .result
-                .map_or("null".into(), |json| json.get().to_owned())),
-        }
+                .map_or("null".into(), |json| json.get().to_owned()))),
+        })
     }
 
     /// Repeats a request until it has a definite outcome, or the patience runs out.
@@ -186,7 +261,7 @@ impl<'a> Sender<'a> {
     ) -> Result<String> {
         let group = &self.actions.node.group;
         let scope = self.context.map(|context| &context.call.scope);
-        let (deadline, mut pause) = (group.now() + PATIENCE, Duration::from_millis(20));
+        let (deadline, mut pause) = (group.now() + PATIENCE, FIRST_PAUSE);
         loop {
             self.context.map_or(Ok(()), Context::check_partition)?;
             let method = if body.is_some() {

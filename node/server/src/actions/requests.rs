@@ -4,11 +4,13 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     access::forbidden,
-    actions::Action,
+    actions::{Action, DIFFERENT_ARGUMENTS},
+    logs::Line,
     partitions::{Create, Quota, SetQuota},
     wire::{Problem, code},
 };
 use flower_engine::{
+    LogScope,
     js::action::{Failed, Redactor},
     partition::catalog::{State, Tenancy},
 };
@@ -17,12 +19,13 @@ use futures::{
     future::{AbortHandle, Abortable},
     stream::FuturesUnordered,
 };
+use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 
-use super::{Actions, Invocation, broken, calls, crypto, fetch};
+use super::{Actions, Invocation, broken, calls, crypto, fetch, steps};
 use crate::env::{Fut, Mono};
 
 /// Requests of one action, including timers.
@@ -42,10 +45,16 @@ enum Request {
     Crypto(crypto::Operation),
     CreatePartition { name: String, quota: Quota },
     Authenticate { header: String, any_partition: bool },
+    EnableSteps,
+    SaveStep { name: String, result: String },
+    RejectStep { why: String },
 }
 
 /// A value for the action, or the object from which it builds an exception.
 pub(super) type Outcome = Result<Value, Value>;
+
+/// The id of a finished request, with its outcome or with a failure that the action cannot catch.
+type Completion = (u64, Result<Outcome, Failed>);
 
 /// The exception for a problem.
 pub(super) fn exception(problem: &Problem) -> Value {
@@ -57,6 +66,9 @@ pub(super) struct Context {
     pub actions: Arc<Actions>,
     pub call: Arc<Invocation>,
     pub redactor: Redactor,
+    pub strict_retries: bool,
+    /// Lines for the log of calls.
+    warnings: Mutex<Vec<Line>>,
     /// The epoch of its partition when it started.
     epoch: Option<u64>,
     manages_partitions: bool,
@@ -86,6 +98,8 @@ impl Context {
             actions: actions.clone(),
             call: call.clone(),
             redactor: redactor.clone(),
+            strict_retries: declared.strict_retries,
+            warnings: Mutex::default(),
             manages_partitions: declared.manages_partitions,
             deadline,
             fetches: Semaphore::new(CONCURRENCY),
@@ -130,7 +144,23 @@ impl Context {
             .ok_or_else(|| Box::new(forbidden(why())))
     }
 
-    async fn perform(self: Arc<Self>, request: Request) -> Outcome {
+    /// Logs a warning as if the action had printed it.
+    pub fn warn(&self, what: &str) {
+        let text = format!("{}: {}", self.call.name, self.redactor.apply(what));
+        let _span = self.call.scope.clone().run(LogScope::enter);
+        tracing::warn!(target: "app", "{text}");
+        let level = "warn".to_owned();
+        self.warnings.lock().push(Line { level, text });
+    }
+
+    /// A failure of the action with this code. Only the logs show `why`.
+    pub fn failure(&self, code: &str, why: &str) -> Failed {
+        let mut failed = broken(&self.call.name, self.redactor.apply(why).into_owned());
+        failed.problem.code = code.into();
+        failed
+    }
+
+    async fn perform(self: Arc<Self>, request: Request) -> Result<Outcome, Failed> {
         let (actions, call) = (&self.actions, &self.call);
         let result = match request {
             Request::Sleep { ms } => {
@@ -148,17 +178,17 @@ impl Context {
             }
             Request::Mutation(mutation) => {
                 let _turn = self.calls.acquire().await;
-                calls::mutation(&self, mutation).await.map(Value::from)
+                calls::mutation(&self, mutation).await?.map(Value::from)
             }
             Request::Fetch(request) => {
                 let _turn = self.fetches.acquire().await;
-                return fetch::fetch(&self, request).await;
+                return Ok(fetch::fetch(&self, request).await);
             }
             Request::Crypto(operation) => {
                 let computed = actions
                     .on_worker(call, self.deadline, move |_, _| operation.run())
                     .await;
-                return computed.unwrap_or_else(|problem| Err(exception(&problem)));
+                return Ok(computed.unwrap_or_else(|problem| Err(exception(&problem))));
             }
             Request::CreatePartition { name, quota } => {
                 self.create(name, quota).await.map(Value::from)
@@ -174,8 +204,14 @@ impl Context {
                     .await
                     .map(|claims| json!(claims))
             }
+            Request::EnableSteps => Ok(steps::enable(&self).await?.into()),
+            Request::SaveStep { name, result } => {
+                let _turn = self.calls.acquire().await;
+                Ok(steps::save(&self, &name, result).await?.into())
+            }
+            Request::RejectStep { why } => return Err(steps::rejection(&self, &why)),
         };
-        result.map_err(|problem| exception(&problem))
+        Ok(result.map_err(|problem| exception(&problem)))
     }
 
     /// Returns whether the partition is new. One that exists keeps its quota.
@@ -203,12 +239,24 @@ struct Awaited {
     abort: AbortHandle,
     /// Describes it in errors, unless it is a timer.
     what: Option<String>,
+    kind: RequestKind,
+}
+
+/// Decides what becomes of a request that is unfinished when its action ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequestKind {
+    /// It finishes, because cancelling it would leave its outcome open.
+    Write,
+    /// It is cancelled with a warning, because it may be a forgotten `await`.
+    Fetch,
+    /// It is cancelled.
+    Other,
 }
 
 /// The unfinished requests of an action. Dropping this cancels them.
 pub(super) struct Pending {
     context: Arc<Context>,
-    running: FuturesUnordered<Abortable<Fut<'static, (u64, Outcome)>>>,
+    running: FuturesUnordered<Abortable<Fut<'static, Completion>>>,
     awaited: BTreeMap<u64, Awaited>,
     /// The lasting idempotency keys of its mutations, with hashes of their arguments.
     keys: BTreeMap<String, [u8; 32]>,
@@ -247,6 +295,7 @@ impl Pending {
         let bytes = [
             &request["args"],
             &request["data"],
+            &request["result"],
             &request["body"]["text"],
             &request["body"]["base64"],
         ];
@@ -268,7 +317,16 @@ impl Pending {
             Request::Fetch(_) => Some("a fetch".to_owned()),
             Request::Crypto(_) => Some("a crypto operation".to_owned()),
             Request::Authenticate { .. } => Some("authenticate".to_owned()),
+            Request::SaveStep { name, .. } => Some(format!("the commit of step '{name}'")),
+            Request::EnableSteps | Request::RejectStep { .. } => Some("a step".to_owned()),
             Request::Sleep { .. } => None,
+        };
+        let kind = match request {
+            Request::Mutation(_) | Request::CreatePartition { .. } | Request::SaveStep { .. } => {
+                RequestKind::Write
+            }
+            Request::Fetch(_) => RequestKind::Fetch,
+            _ => RequestKind::Other,
         };
         let (context, (abort, registration)) = (self.context.clone(), AbortHandle::new_pair());
         let task = async move {
@@ -277,7 +335,7 @@ impl Pending {
         };
         self.running
             .push(Abortable::new(Box::pin(task), registration));
-        self.awaited.insert(id, Awaited { abort, what });
+        self.awaited.insert(id, Awaited { abort, what, kind });
         Ok(())
     }
 
@@ -303,19 +361,62 @@ impl Pending {
     }
 
     /// The next request to finish; `None` if there is none.
-    pub async fn next(&mut self) -> Option<(u64, Outcome)> {
+    pub async fn next(&mut self) -> Option<Completion> {
+        let (completion, _) = self.next_described().await?;
+        Some(completion)
+    }
+
+    async fn next_described(&mut self) -> Option<(Completion, String)> {
         loop {
-            if let Ok((id, outcome)) = self.running.next().await? {
-                self.awaited.remove(&id);
-                return Some((id, outcome));
+            if let Ok(completion) = self.running.next().await? {
+                let what = self
+                    .awaited
+                    .remove(&completion.0)
+                    .and_then(|request| request.what);
+                return Some((completion, what.unwrap_or_default()));
             }
         }
     }
 
-    /// Fails if the action has returned without waiting for anything but a timer.
-    pub fn check_finished(&self) -> Result<(), Failed> {
-        let abandoned = |what| self.broken(format!("it returned before {what} finished; await it"));
-        self.awaited().map(abandoned).map_or(Ok(()), Err)
+    /// Waits for the writes that an action has left behind, as after `Promise.race`, and cancels its
+    /// other requests. Only a violation of `strictRetries` changes the action's outcome.
+    pub async fn finish(&mut self, has_returned: bool) -> Result<(), Failed> {
+        if has_returned
+            && self
+                .awaited
+                .values()
+                .any(|request| request.kind == RequestKind::Fetch)
+        {
+            self.context
+                .warn("it returned before a fetch finished, so the fetch was cancelled");
+        }
+        self.awaited.retain(|_, request| {
+            if request.kind != RequestKind::Write {
+                request.abort.abort();
+            }
+            request.kind == RequestKind::Write
+        });
+        let mut result = Ok(());
+        while let Some(((_, outcome), what)) = self.next_described().await {
+            let why = match outcome {
+                Ok(Ok(_)) => continue,
+                Ok(Err(exception)) => exception["message"].as_str().unwrap_or_default().to_owned(),
+                Err(failed) if failed.problem.code == DIFFERENT_ARGUMENTS => {
+                    result = Err(failed);
+                    continue;
+                }
+                Err(failed) => failed.thrown.unwrap_or(failed.problem.detail),
+            };
+            self.context.warn(&format!(
+                "{what} failed after the action had ended: {why:.1000}"
+            ));
+        }
+        result
+    }
+
+    /// Takes the warnings since the last time.
+    pub fn take_warnings(&self) -> Vec<Line> {
+        std::mem::take(&mut self.context.warnings.lock())
     }
 
     /// Describes the oldest unfinished request.
@@ -331,9 +432,6 @@ impl Pending {
     }
 
     fn broken(&self, why: String) -> Failed {
-        broken(
-            &self.context.call.name,
-            self.context.redactor.apply(&why).into_owned(),
-        )
+        self.context.failure(code::INTERNAL, &why)
     }
 }

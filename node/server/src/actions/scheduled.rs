@@ -2,17 +2,18 @@
 //! worker: it claims the message, renews the lease while the action runs, and then acknowledges or
 //! releases it.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use flower_api::{
     access::Caller,
-    actions::LEASE_MS,
+    actions::{DIFFERENT_ARGUMENTS, INVALID_STEP, LEASE_MS},
     wire::{Problem, code},
 };
 use flower_engine::{LogScope, ViewError, partition::Partition};
 use futures::{StreamExt, stream::FuturesUnordered};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
+use sha2::{Digest, Sha256};
 
 use super::{Actions, Invocation, Slot};
 use crate::{
@@ -28,11 +29,48 @@ const PAUSE: Duration = Duration::from_millis(100);
 const MAX_SLEEP_MS: u64 = 60_000;
 
 #[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Message {
     id: String,
     body: Box<RawValue>,
     attempt: u64,
     lease: Value,
+    created_at: Option<u64>,
+    #[serde(default)]
+    steps: BTreeMap<String, String>,
+}
+
+/// One attempt of a job.
+pub(crate) struct Attempt {
+    pub id: String,
+    pub attempt: u64,
+    pub lease: Value,
+    /// Absent if a leader of release 0.2.0 took over while the job was being claimed.
+    created_at: Option<u64>,
+    /// The JSON text of the results that earlier attempts have stored.
+    pub steps: BTreeMap<String, String>,
+}
+
+impl Attempt {
+    /// A key for other services. It depends only on what every release keeps unchanged in a job.
+    pub fn idempotency_key(&self, action: &Invocation) -> Option<String> {
+        let identity = json!([
+            action.partition.name(),
+            action.name,
+            self.id,
+            self.created_at?
+        ]);
+        let digest = Sha256::digest(identity.to_string());
+        let key = uuid::Builder::from_random_bytes(*digest.first_chunk()?);
+        Some(key.into_uuid().to_string())
+    }
+
+    pub fn steps_bytes(&self) -> usize {
+        self.steps
+            .iter()
+            .map(|(name, json)| name.len() + json.len())
+            .sum()
+    }
 }
 
 impl Actions {
@@ -88,7 +126,7 @@ impl Actions {
     }
 
     /// Calls a method of an action's queue.
-    async fn on_queue(
+    pub(super) async fn on_queue(
         &self,
         (partition, name): (&Partition, &str),
         method: &str,
@@ -160,7 +198,13 @@ impl Actions {
             caller: Caller::Admin,
             subject: String::new(),
             input: message.body.get().to_owned(),
-            job: Some((message.id, message.attempt)),
+            job: Some(Attempt {
+                id: message.id,
+                attempt: message.attempt,
+                lease: message.lease.clone(),
+                created_at: message.created_at,
+                steps: message.steps,
+            }),
             scope,
         };
         let failed = self
@@ -177,7 +221,11 @@ impl Actions {
         let (method, options) = match failed {
             None => ("ack", Value::Null),
             Some(failed) => (
-                "release",
+                match &*failed.problem.code {
+                    // Another attempt would repeat its requests, and then fail in the same way.
+                    DIFFERENT_ARGUMENTS | INVALID_STEP => "fail",
+                    _ => "release",
+                },
                 json!({ "error": failed.thrown.unwrap_or(failed.problem.detail) }),
             ),
         };

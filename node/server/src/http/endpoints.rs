@@ -4,12 +4,12 @@
 use std::net::IpAddr;
 
 use axum::{
-    body::Body,
+    body::{Body, HttpBody},
     extract::{Request, State},
     response::Response,
 };
 use flower_api::wire::{Problem, code};
-use http::{HeaderValue, StatusCode, header, request::Parts};
+use http::{HeaderValue, Method, StatusCode, header, request::Parts};
 use serde_json::json;
 
 use super::{
@@ -47,6 +47,9 @@ pub(super) async fn serve(front: Front, mut request: Request, peer: IpAddr) -> R
         Ok(response) => response,
         Err(problem) => respond(*problem, &id),
     };
+    if parts.method == Method::HEAD {
+        strip_body(&mut response);
+    }
     let headers = response.headers_mut();
     set_text(headers, names::REQUEST_ID, &id);
     headers.insert(
@@ -59,6 +62,16 @@ pub(super) async fn serve(front: Front, mut request: Request, peer: IpAddr) -> R
         .entry(header::CONTENT_SECURITY_POLICY)
         .or_insert(sandbox);
     close_if_last(&front, parts.version, response)
+}
+
+/// Turns a response into that of a `HEAD` request, which has the headers of a `GET`.
+fn strip_body(response: &mut Response) {
+    let length = std::mem::take(response.body_mut()).size_hint().exact();
+    if let Some(length) = length.filter(|length| *length > 0) {
+        response
+            .headers_mut()
+            .insert(header::CONTENT_LENGTH, length.into());
+    }
 }
 
 async fn call(front: &Front, parts: &Parts, body: Body, id: &str) -> Result<Response> {
@@ -120,7 +133,7 @@ async fn call(front: &Front, parts: &Parts, body: Body, id: &str) -> Result<Resp
             problem
         });
     }
-    unwrap(&body).ok_or_else(lost)
+    unwrap(&body, &parts.method).ok_or_else(lost)
 }
 
 fn url(front: &Front, parts: &Parts) -> Result<String> {
@@ -140,7 +153,7 @@ fn url(front: &Front, parts: &Parts) -> Result<String> {
         .ok_or_else(|| malformed("the Host header is missing or invalid"))
 }
 
-fn unwrap(json: &[u8]) -> Option<Response> {
+fn unwrap(json: &[u8], method: &Method) -> Option<Response> {
     let fetch::Response {
         status,
         headers,
@@ -152,6 +165,16 @@ fn unwrap(json: &[u8]) -> Option<Response> {
     *response.status_mut() = StatusCode::from_u16(status)
         .ok()
         .filter(|status| !status.is_informational())?;
+    // Only for `HEAD` may an endpoint state the length of a body that it does not produce.
+    let stated = headers.iter().find(|(name, _)| name == "content-length");
+    let length = stated.and_then(|(_, value)| value.parse::<u64>().ok());
+    let length =
+        length.filter(|_| method == Method::HEAD && response.status() != StatusCode::NO_CONTENT);
     *response.headers_mut() = fetch::from_wire(headers)?;
+    if let Some(length) = length {
+        response
+            .headers_mut()
+            .insert(header::CONTENT_LENGTH, length.into());
+    }
     Some(response)
 }

@@ -7,7 +7,7 @@ use parking_lot::RwLock;
 use prometheus::{Histogram, HistogramVec, IntCounter, IntCounterVec, IntGauge, Registry};
 use rustc_hash::FxHashMap;
 
-use super::{counters, histograms, opts, registered};
+use super::{counter, counters, histograms, opts, registered};
 
 const MAX_FUNCTIONS: usize = 200;
 /// The label of all further functions.
@@ -24,6 +24,8 @@ pub(crate) struct FunctionMetrics {
     /// By kind and name. Functions beyond the limit share the series of [`OTHER`].
     known: RwLock<[FxHashMap<Box<str>, Arc<Series>>; 6]>,
     pub actions_running: IntGauge,
+    /// It has no labels, so that it exists before the first mismatch and an alert sees that one.
+    pub retry_mismatches: IntCounter,
 }
 
 /// The series of one function.
@@ -55,6 +57,7 @@ impl FunctionMetrics {
             durations: histograms(registry, "flower_function_duration_seconds", &BUCKETS),
             rows: counters(registry, "flower_function_rows_read_total"),
             known: RwLock::default(),
+            retry_mismatches: counter(registry, "flower_retry_mismatches_total"),
             actions_running: registered(
                 registry,
                 IntGauge::with_opts(opts("flower_actions_running")),

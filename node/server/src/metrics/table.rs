@@ -369,6 +369,11 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Actions and endpoints that are running or waiting.",
     ),
+    counter(
+        "flower_retry_mismatches_total",
+        &[],
+        "Mutations that were not applied because an action repeated them with different arguments.",
+    ),
     gauge("flower_workers", &[], "Number of JavaScript workers."),
     counter(
         "flower_cache_sheds_total",

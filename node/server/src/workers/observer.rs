@@ -29,6 +29,15 @@ use crate::{
 const SLOW: Duration = Duration::from_millis(100);
 /// How long after its last request a reader counts as following the log.
 const FOLLOW: Duration = Duration::from_secs(5);
+/// Characters of an error that the log keeps.
+const ERROR_CHARS: usize = 6_000;
+
+fn shortened(error: &str) -> String {
+    match error.char_indices().nth(ERROR_CHARS) {
+        Some((end, _)) => format!("{}… (truncated)", &error[..end]),
+        None => error.to_owned(),
+    }
+}
 
 /// What an evaluation did.
 #[derive(Default)]
@@ -131,10 +140,7 @@ impl Observer {
         }
         let error = call.problem.map(|problem| Failure {
             code: problem.code.clone(),
-            message: format!(
-                "{:.4000}",
-                report.thrown.as_ref().unwrap_or(&problem.detail).trim_end()
-            ),
+            message: shortened(report.thrown.as_ref().unwrap_or(&problem.detail).trim_end()),
         });
         let call = Call {
             at_ms: self.clock.wall_ms(),

@@ -6,6 +6,7 @@
 
   const KIND = Symbol.for("flower.kind");
   const ENV = Symbol.for("flower.env");
+  const MAX_STEP_NAME = 200;
 
   /** @type {import("./tools").Bundle} */
   let bundle;
@@ -58,13 +59,61 @@
   /** @type {(claims: Unchecked) => object} */
   const user = (claims) => bundle.deepFreeze({ kind: "user", id: claims.sub, claims });
 
+  /**
+   * Returns `ctx.step`. The node ends the attempt if it cannot store a result, because a handler that
+   * caught the error would conclude that the step's work had failed.
+   * @param {Record<string, string> | undefined} steps The stored results, if this is a job. "" stands for undefined.
+   */
+  function stepMethod(steps) {
+    /** @type {Set<string>} */
+    const used = new Set();
+    /** @type {Promise<unknown> | undefined} */
+    let enabled;
+
+    /** @type {(name: string, run: () => unknown) => Promise<string>} */
+    async function perform(name, run) {
+      if (steps) {
+        enabled ??= ask({ op: "enableSteps" });
+        await enabled;
+      }
+      const value = await run();
+      let result;
+      try {
+        result = value === undefined ? "" : bundle.encode(value, `the result of step '${name}'`);
+      } catch (error) {
+        if (steps) await ask({ op: "rejectStep", why: String(error) });
+        throw error;
+      }
+      if (steps) await ask({ op: "saveStep", name, result });
+      return result;
+    }
+
+    /** @type {(name: string, run: () => unknown) => Promise<unknown>} */
+    const step = async (name, run) => {
+      if (typeof name !== "string" || !name || name.length > MAX_STEP_NAME || !name.isWellFormed() || typeof run !== "function") {
+        throw new TypeError(`ctx.step() takes a name of 1 to ${MAX_STEP_NAME} characters and a function`);
+      }
+      if (used.has(name)) throw new TypeError(`step '${name}' was already run; give each step its own name, as in \`charge \${id}\``);
+      used.add(name);
+      try {
+        const result = steps && Object.hasOwn(steps, name) ? steps[name] : await perform(name, run);
+        return result === "" ? undefined : JSON.parse(result);
+      } catch (error) {
+        used.delete(name);
+        throw error;
+      }
+    };
+    return step;
+  }
+
   /** @param {Unchecked} start */
-  function context({ caller: who, partition, variables, job }) {
+  function context({ caller: who, partition, variables, job, stored }) {
     return Object.freeze({
       [ENV]: Object.freeze(variables),
       caller: typeof who === "string" ? bundle.deepFreeze({ kind: who, id: null, claims: {} }) : user(who),
       partition,
-      job: bundle.deepFreeze(job),
+      job: job && Object.freeze({ ...job, idempotencyKey: stored?.idempotencyKey ?? undefined }),
+      step: stepMethod(stored?.steps),
       query: caller("query"),
       mutation: caller("mutation"),
       /** @type {(name: string, options?: unknown) => Promise<boolean>} */

@@ -34,12 +34,13 @@ impl Isolate {
         }
         self.spent |= self.meter.stopped().is_some() || self.engine.has_jobs();
         for line in self.meter.console.borrow_mut().iter_mut().skip(run.lines) {
+            let text = std::mem::take(&mut line.text);
             let mut line = flower_api::logs::Line {
                 level: std::mem::take(&mut line.level),
-                text: run
-                    .redactor()
-                    .apply(&std::mem::take(&mut line.text))
-                    .into_owned(),
+                text: self
+                    .meter
+                    .source
+                    .locate(run.redactor().apply(&text).into_owned()),
             };
             console::emit(&mut line);
             step.console.push(line);

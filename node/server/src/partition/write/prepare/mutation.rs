@@ -22,9 +22,17 @@ pub(super) fn mutate(
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
     let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
+    // An action repeats the keys that it derives, and never those with a time.
+    let is_repeatable = call.caller == Caller::Action && key.time_ms().is_none();
     match receipt::judge(&*view, scope, key, print, drawn.wall_ms, retention_ms)? {
         Judged::New => {}
-        Judged::Refuse(problem) => return Ok((Prepared::Refuse(problem), None)),
+        Judged::Refuse(mut problem) => {
+            if is_repeatable {
+                let fields = receipt::changed_fields(&*view, scope, key, &call.args)?;
+                problem.data = fields.map(|fields| serde_json::json!({ "fields": fields }));
+            }
+            return Ok((Prepared::Refuse(problem), None));
+        }
         Judged::Replay(receipt) => {
             let replay = Reply::Mutated {
                 receipt,
@@ -81,7 +89,10 @@ pub(super) fn mutate(
         until_ms: receipt::until_ms(key, drawn.now_ms, declared_ms.unwrap_or(retention_ms)),
     };
     if !is_broken(Break::ReceiptOutsidePatch) {
-        receipt::record(&mut patch, scope, key, &receipt);
+        match is_repeatable {
+            true => receipt::record_with_fields(&mut patch, scope, key, &receipt, &call.args),
+            false => receipt::record(&mut patch, scope, key, &receipt),
+        }
     }
     let reply = Reply::Mutated {
         receipt,

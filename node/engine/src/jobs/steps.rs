@@ -1,0 +1,72 @@
+//! The results of a scheduled action's steps. They are part of its job's row, so they are moved,
+//! exported, restored and deleted with it.
+
+use std::collections::BTreeMap;
+
+use flower_api::{
+    actions::{INVALID_STEP, MAX_STEPS_BYTES},
+    admin::code::UPGRADE_REQUIRED,
+    features::FeatureLevel,
+    jobs::Job,
+    wire::Problem,
+};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Store;
+use crate::{
+    CallError, Space, View, ViewError,
+    data::{jobs::STEPS, key::meta},
+    txn::transaction::{Result, damaged},
+};
+
+/// The JSON text of each step's result, by the step's name.
+type Steps = BTreeMap<String, String>;
+
+/// Whether the group may store steps. A node of release 0.2.0 would drop them from a job.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn supports_steps(view: &dyn View) -> std::result::Result<bool, ViewError> {
+    let level = view.get(Space::Meta, meta::FEATURE_LEVEL)?;
+    let level = level.and_then(|bytes| bytes.first_chunk().copied().map(u64::from_be_bytes));
+    Ok(level >= Some(FeatureLevel::WORKFLOWS.0.into()))
+}
+
+impl Store<'_> {
+    pub(super) fn steps(&mut self, job: &Job) -> Result<Steps> {
+        #[derive(Deserialize)]
+        struct Row {
+            #[serde(default)]
+            steps: Steps,
+        }
+        let row = self.tx.get(&self.table, &job.id)?;
+        let row = row.and_then(|row| serde_json::from_str::<Row>(&row).ok());
+        Ok(row.ok_or_else(|| damaged(&self.table, &job.id))?.steps)
+    }
+
+    pub(super) fn save_step(&mut self, job: &Job, name: &str, result: &str) -> Result<()> {
+        if !supports_steps(&*self.tx.view)? {
+            let detail = format!("{} is not enabled in this group", FeatureLevel::WORKFLOWS);
+            let problem = Problem::new(409, UPGRADE_REQUIRED, "Upgrade required", detail);
+            return Err(CallError::Refused(problem).into());
+        }
+        let mut steps = self.steps(job)?;
+        steps.insert(name.to_owned(), result.to_owned());
+        let bytes: usize = steps
+            .iter()
+            .map(|(name, json)| name.len() + json.len())
+            .sum();
+        if bytes > MAX_STEPS_BYTES {
+            let detail = format!(
+                "the steps of the job would have {bytes} bytes; the limit is {MAX_STEPS_BYTES}"
+            );
+            let problem = Problem::new(413, INVALID_STEP, "Too large", detail);
+            return Err(CallError::Refused(problem).into());
+        }
+        let changes = json!({ STEPS: steps }).to_string();
+        self.write(&changes, |tx, table, row| {
+            tx.patch(table, &job.id, row, &[])
+        })
+    }
+}
