@@ -82,6 +82,8 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
       /** @param {Context | undefined} ctx */
       get(ctx) {
         const values = ctx?.[ENV] ?? misuse();
+        const message = values[`${name}:error`];
+        if (message !== undefined) throw Object.assign(new Error(message), { name: "MissingVariableError", code: "missing-variable" });
         return Object.hasOwn(values, name) ? values[name] : fallback;
       },
       toString: misuse,

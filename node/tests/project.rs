@@ -3,6 +3,10 @@
 use std::{env, path::Path, process::Command};
 
 fn node_test(file: &str) {
+    node_test_with(file, &[]);
+}
+
+fn node_test_with(file: &str, variables: &[(&str, String)]) {
     let binary = Path::new(env!("CARGO_BIN_EXE_flower")).parent().unwrap();
     let output = Command::new("node")
         .arg(
@@ -15,6 +19,7 @@ fn node_test(file: &str) {
             format!("{}:{}", binary.display(), env::var("PATH").unwrap()),
         )
         .env("TZ", "UTC")
+        .envs(variables.iter().cloned())
         .output()
         .expect("node must be on PATH");
     let [stdout, stderr] =
@@ -60,6 +65,21 @@ fn retries_keep_steps_and_report_different_arguments() {
 #[test]
 fn logs_keep_errors_whole() {
     node_test("errors.mjs");
+}
+
+#[test]
+fn fetch_decodes_verifies_and_trusts_additional_cas() {
+    let identities = [(); 2].map(|()| {
+        let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+        serde_json::json!({ "cert": made.cert.pem(), "key": made.signing_key.serialize_pem() })
+    });
+    let identities = serde_json::json!(identities).to_string();
+    node_test_with("fetch.mjs", &[("TLS_IDENTITIES", identities)]);
+}
+
+#[test]
+fn a_missing_variable_fails_only_its_readers() {
+    node_test("variables.mjs");
 }
 
 #[test]

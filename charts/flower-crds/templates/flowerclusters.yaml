@@ -107,6 +107,36 @@ spec:
                           type: string
                         maxItems: 64
                         type: array
+                      caBundle:
+                        description: CAs that `fetch` trusts in addition to the public ones.
+                        nullable: true
+                        properties:
+                          configMapName:
+                            description: A ConfigMap in the same namespace. A change to its contents needs no restart.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                          key:
+                            default: ca.crt
+                            description: The key that holds the certificates.
+                            maxLength: 253
+                            minLength: 1
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                        required:
+                        - configMapName
+                        type: object
+                      deny:
+                        description: Destinations that are refused even if they are public or allowed, in the same format.
+                        items:
+                          maxLength: 255
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
                     type: object
                   envFrom:
                     description: |-

@@ -684,7 +684,7 @@ fields!(flower_operator::crd::settings::Receipts { retention: _ });
 fields!(flower_operator::crd::settings::App { bundle: _, allow_partial: _, env_from: _, egress: _, .. }); // A format that grows.
 fields!(flower_operator::crd::settings::EnvSource { secret_ref: _, config_map_ref: _ });
 fields!(flower_operator::crd::settings::LocalName { name: _ });
-fields!(flower_operator::crd::settings::Egress { allow: _ });
+fields!(flower_operator::crd::settings::Egress { allow: _, .. }); // A format that grows.
 fields!(flower_operator::crd::settings::Bundle { config_map_key_ref: _ });
 fields!(flower_operator::crd::settings::ConfigMapKey { name: _, key: _ });
 fields!(flower_operator::crd::settings::Auth { secret_name: _ });

@@ -1,4 +1,5 @@
-//! The destinations that actions may connect to: all public addresses, and a configured list.
+//! The destinations that actions may connect to: those that are public or on the allow list, and
+//! not on the deny list.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
@@ -7,7 +8,7 @@ use std::{
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-/// The most entries in the list.
+/// The most entries in each list.
 pub const MAX_ENTRIES: usize = 64;
 
 const fn v4(a: u8, b: u8, c: u8, length: u8) -> Ipv4Net {
@@ -18,11 +19,12 @@ const fn v6(a: u16, b: u16, length: u8) -> Ipv6Net {
     Ipv6Net::new_assert(Ipv6Addr::new(a, b, 0, 0, 0, 0, 0, 0), length)
 }
 
-/// IANA's special-purpose ranges that are not globally reachable, multicast, and the address of
-/// Azure's host agent.
-const RESERVED_V4: [Ipv4Net; 15] = [
+/// IANA's special-purpose ranges that are not globally reachable, multicast, GKE's default range
+/// for Services, and the address of Azure's host agent.
+const RESERVED_V4: [Ipv4Net; 16] = [
     v4(0, 0, 0, 8),
     v4(10, 0, 0, 8),
+    v4(34, 118, 224, 20),
     v4(100, 64, 0, 10),
     v4(127, 0, 0, 8),
     Ipv4Net::new_assert(Ipv4Addr::new(168, 63, 129, 16), 32),
@@ -46,6 +48,16 @@ const RESERVED_V6: [Ipv6Net; 4] = [
     v6(0x3fff, 0, 20),
 ];
 const NAT64: Ipv6Net = v6(0x64, 0xff9b, 96);
+/// Domains that exist only inside a cluster or a private network. Their addresses can look public,
+/// as those of IPv6 pods do.
+const PRIVATE_DOMAINS: [&str; 6] = [
+    ".svc",
+    ".local",
+    ".localhost",
+    ".localdomain",
+    ".internal",
+    ".home.arpa",
+];
 
 /// The address that a connection really reaches: some IPv6 addresses stand for an IPv4 one.
 fn target(address: IpAddr) -> IpAddr {
@@ -64,27 +76,92 @@ fn is_public(address: IpAddr) -> bool {
     }
 }
 
-/// The destinations that are allowed although they are not public.
+/// A name without a dot resolves only through a search domain or the hosts file.
+fn is_private_name(name: &str) -> bool {
+    !name.contains('.') || PRIVATE_DOMAINS.iter().any(|domain| name.ends_with(domain))
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Policy {
+struct Destinations {
     networks: Vec<IpNet>,
     /// In lower case. One that starts with a dot matches the names that end with it.
     names: Vec<String>,
 }
 
+impl Destinations {
+    fn has_address(&self, address: IpAddr) -> bool {
+        self.networks.iter().any(|net| net.contains(&address))
+    }
+
+    fn has_name(&self, name: &str) -> bool {
+        let matches = |listed: &String| {
+            name == listed || listed.starts_with('.') && name.ends_with(listed.as_str())
+        };
+        self.names.iter().any(matches)
+    }
+}
+
+/// The destinations that are allowed although they are not public, and those that are denied.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Policy {
+    allowed: Destinations,
+    denied: Destinations,
+}
+
 impl Policy {
+    /// Sets the deny list, which has the same format as the allow list and takes precedence.
+    ///
+    /// # Errors
+    /// If an entry is malformed, or there are too many.
+    pub fn denying(self, list: &str) -> Result<Self, String> {
+        Ok(Self {
+            denied: list.parse()?,
+            ..self
+        })
+    }
+
     /// Whether a connection to `address` is allowed. `name` is the host name that resolved to it.
     pub fn allows(&self, name: Option<&str>, address: IpAddr) -> bool {
-        let address = target(address);
-        let name = name.map(|name| name.trim_end_matches('.').to_ascii_lowercase());
-        let is_named = |listed: &String| {
-            name.as_ref().is_some_and(|name| {
-                name == listed || listed.starts_with('.') && name.ends_with(listed)
-            })
-        };
-        is_public(address)
-            || self.networks.iter().any(|net| net.contains(&address))
-            || self.names.iter().any(is_named)
+        self.check(name, None, address).is_ok()
+    }
+
+    /// Like [`Self::allows`]. `canonical` is the name after search domains and aliases. It can make
+    /// a destination private or denied, but never allowed.
+    ///
+    /// # Errors
+    /// Why the connection is refused, and the setting that decides this.
+    pub fn check(
+        &self,
+        name: Option<&str>,
+        canonical: Option<&str>,
+        address: IpAddr,
+    ) -> Result<(), String> {
+        let normal = |name: &str| name.trim_end_matches('.').to_ascii_lowercase();
+        let name = name.map(normal);
+        let canonical = canonical.map(normal);
+        let names = || name.iter().chain(&canonical);
+        let reached = target(address);
+        let host = || name.clone().unwrap_or_else(|| address.to_string());
+        if self.denied.has_address(address)
+            || self.denied.has_address(reached)
+            || names().any(|name| self.denied.has_name(name))
+        {
+            return Err(format!(
+                "{} is denied by spec.app.egress.deny or FLOWER_EGRESS_DENY",
+                host()
+            ));
+        }
+        if is_public(reached) && !names().any(|name| is_private_name(name))
+            || self.allowed.has_address(reached)
+            || name.iter().any(|name| self.allowed.has_name(name))
+        {
+            return Ok(());
+        }
+        Err(format!(
+            "{} is a private, loopback or link-local destination; to allow it, add it to \
+             spec.app.egress.allow or FLOWER_EGRESS_ALLOW",
+            host()
+        ))
     }
 }
 
@@ -100,18 +177,30 @@ fn is_host_name(name: &str) -> bool {
 impl FromStr for Policy {
     type Err = String;
 
-    /// Parses a comma-separated list of addresses, networks, host names and `*.domain` patterns.
+    /// Parses the allow list: addresses, networks, host names and `*.domain` patterns, separated by
+    /// commas.
     fn from_str(list: &str) -> Result<Self, String> {
-        let mut policy = Self::default();
+        Ok(Self {
+            allowed: list.parse()?,
+            denied: Destinations::default(),
+        })
+    }
+}
+
+impl FromStr for Destinations {
+    type Err = String;
+
+    fn from_str(list: &str) -> Result<Self, String> {
+        let mut all = Self::default();
         for entry in list.split(',').map(str::trim).filter(|e| !e.is_empty()) {
             let network = entry
                 .parse()
                 .or_else(|_| entry.parse::<IpAddr>().map(IpNet::from));
             match network {
-                Ok(network) => policy.networks.push(network),
+                Ok(network) => all.networks.push(network),
                 Err(_) if is_host_name(entry.strip_prefix("*.").unwrap_or(entry)) => {
                     let name = entry.trim_start_matches('*');
-                    policy.names.push(name.to_ascii_lowercase());
+                    all.names.push(name.to_ascii_lowercase());
                 }
                 Err(_) => {
                     return Err(format!(
@@ -121,9 +210,9 @@ impl FromStr for Policy {
                 }
             }
         }
-        match policy.networks.len() + policy.names.len() > MAX_ENTRIES {
+        match all.networks.len() + all.names.len() > MAX_ENTRIES {
             true => Err(format!("the list has more than {MAX_ENTRIES} entries")),
-            false => Ok(policy),
+            false => Ok(all),
         }
     }
 }
@@ -139,14 +228,16 @@ mod tests {
 
     #[test]
     fn only_public_addresses_are_allowed_by_default() {
-        let refused = "0.0.0.0 10.1.2.3 100.100.100.200 127.0.0.1 127.255.0.9 168.63.129.16 \
+        let refused = "0.0.0.0 10.1.2.3 34.118.224.1 34.118.239.255 \
+            100.100.100.200 127.0.0.1 127.255.0.9 168.63.129.16 \
             169.254.169.254 172.16.0.1 172.31.255.255 192.168.1.1 198.19.0.1 224.0.0.1 \
             255.255.255.255 :: ::1 ::127.0.0.1 ::ffff:10.0.0.1 64:ff9b::a9fe:a9fe 64:ff9b:1::1 \
             fc00::1 fd00:ec2::254 fe80::1 ff02::1 2001::1 2001:db8::1 2002:7f00:1::";
         for address in refused.split_whitespace() {
             assert!(!allows("", Some("example.com"), address), "{address}");
         }
-        let public = "1.1.1.1 100.128.0.1 172.15.0.1 172.32.0.1 ::ffff:8.8.8.8 64:ff9b::808:808 \
+        let public = "1.1.1.1 34.118.223.255 34.118.240.0 \
+            100.128.0.1 172.15.0.1 172.32.0.1 ::ffff:8.8.8.8 64:ff9b::808:808 \
             2606:4700::1111 2001:4860::1";
         for address in public.split_whitespace() {
             assert!(allows("", None, address), "{address}");
@@ -174,6 +265,54 @@ mod tests {
         ] {
             assert_eq!(allows(list, name, address), expected, "{name:?} {address}");
         }
+    }
+
+    #[test]
+    fn cluster_names_are_private_whatever_their_address() {
+        let global = "2600:1f14::1";
+        let private = "mail mail.shop.svc Mail.shop.svc.cluster.local. 1-2.shop.pod.cluster.local \
+            ip-1.ec2.internal";
+        for name in private.split_whitespace() {
+            assert!(!allows("", Some(name), global), "{name}");
+            assert!(allows(name.trim_end_matches('.'), Some(name), global));
+            assert!(allows("2600:1f14::/32", Some(name), global), "{name}");
+        }
+        for name in ["index.svc.example.com", "local.example.com", "mail.shop"] {
+            assert!(allows("", Some(name), global), "{name}");
+        }
+        let canonical = Some("mail.shop.svc.cluster.local");
+        let check = |list: &str| {
+            let policy: Policy = list.parse().unwrap();
+            policy.check(Some("mail.shop"), canonical, global.parse().unwrap())
+        };
+        assert!(check("").unwrap_err().starts_with("mail.shop is a private"));
+        assert!(check("*.cluster.local").is_err());
+        assert_eq!(check("mail.shop"), Ok(()));
+    }
+
+    #[test]
+    fn the_deny_list_takes_precedence() {
+        let policy: Policy = "10.0.0.0/8, db.corp".parse().unwrap();
+        let policy = policy.denying("10.0.0.1, 8.8.8.0/24, 2600:1f14::/32, *.example.org");
+        let policy = policy.unwrap();
+        for (name, canonical, address, is_denied) in [
+            (None, None, "10.0.0.1", true),
+            (None, None, "10.0.0.2", false),
+            (Some("db.corp"), None, "10.0.0.1", true),
+            (None, None, "::ffff:8.8.8.8", true),
+            (None, None, "64:ff9b::808:808", true),
+            (Some("example.com"), None, "2600:1f14::1", true),
+            (Some("A.Example.org."), None, "1.1.1.1", true),
+            (Some("example.com"), Some("a.example.org"), "1.1.1.1", true),
+            (Some("example.com"), None, "1.1.1.1", false),
+        ] {
+            let refusal = policy
+                .check(name, canonical, address.parse().unwrap())
+                .err();
+            let names_the_list = refusal.map(|why| why.contains("egress.deny"));
+            assert_eq!(names_the_list, is_denied.then_some(true), "{address}");
+        }
+        assert!(policy.denying("http://a").is_err());
     }
 
     #[test]

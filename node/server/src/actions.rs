@@ -10,7 +10,7 @@ mod scheduled;
 mod steps;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::VecDeque,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering},
@@ -21,7 +21,7 @@ use std::{
 use axum::{body::Body, response::Response};
 use flower_api::{
     access::Caller,
-    actions::{MISSING_VARIABLE, TIMED_OUT},
+    actions::TIMED_OUT,
     limits::MIB,
     logs::Kind,
     sizing,
@@ -40,6 +40,7 @@ use rand::{Rng, rngs::StdRng};
 
 use crate::{
     env::{Fut, Mono},
+    group::variables,
     metrics::Metrics,
     partition::write::prepare::no_application,
     service::Components,
@@ -108,7 +109,7 @@ impl Actions {
                 group.options.app.actions,
                 metrics.functions.actions_running.clone(),
             ),
-            fetcher: fetch::Fetcher::new(&group.options.app),
+            fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
             last: AtomicU64::new(0),
@@ -245,16 +246,14 @@ impl Actions {
             .get(&call.name)
             .cloned()
             .unwrap_or_default();
-        let variables = group.variables(manifest);
+        let variables = group.variables(&variables::declarations(manifest)).await;
         let start = Start {
             name: &call.name,
             partition: call.partition.name(),
             caller: &call.caller,
             input: &input,
             endpoint: call.endpoint,
-            variables: variables
-                .as_ref()
-                .map_or_else(|_| BTreeMap::new(), Clone::clone),
+            variables: variables.for_action(),
             job: call.job.as_ref().map(|job| (&*job.id, job.attempt)),
             now_ms: group.agreed_time.clock.wall_ms(),
             entropy: self.random.lock().random(),
@@ -265,9 +264,8 @@ impl Actions {
         }
         let _steps = self.reserve(call.job.as_ref().map_or(0, Attempt::steps_bytes))?;
         report.declared = true;
-        let values = variables.map_err(|missing| misconfigured(&call.name, missing.detail))?;
-        let _input = self.reserve(input.len() + values.values().map(String::len).sum::<usize>())?;
-        drop((input, values));
+        let _input = self.reserve(input.len() + variables.bytes())?;
+        drop((input, variables));
         let deadline = group.now() + Duration::from_millis(declared.timeout_ms);
         let context = Context::new(self, call, &declared, run.redactor(), deadline)?;
         let mut pending = Pending::new(context);
@@ -283,7 +281,7 @@ impl Actions {
             Some(Ok(response)) if call.endpoint => {
                 self.fetcher.check_response(&call.name, response)
             }
-            Some(result) => result,
+            Some(result) => result.map_err(variables::classify),
             None => Err(timed_out(&call.name, declared.timeout_ms, pending.awaited()).into()),
         }
         .map_err(|mut failed: Failed| {
@@ -416,10 +414,4 @@ fn broken(name: &str, why: String) -> Failed {
         problem,
         thrown: Some(why),
     }
-}
-
-fn misconfigured(name: &str, why: String) -> Failed {
-    let mut failed = broken(name, why);
-    failed.problem.code = MISSING_VARIABLE.into();
-    failed
 }

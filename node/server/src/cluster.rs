@@ -16,6 +16,7 @@ mod staging;
 mod status;
 mod usage;
 mod validation;
+mod variables;
 
 use std::sync::Arc;
 

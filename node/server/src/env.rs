@@ -1,9 +1,11 @@
-//! The node's environment: clock, randomness, network, disk, threads and tasks.
+//! The node's environment: clock, randomness, network, disk, threads, tasks, and the services and
+//! variables that actions use.
 //!
 //! The rest of the crate must use these instead of the ambient equivalents, so that a whole node
 //! can run in deterministic simulation. `real` has the production implementations, and `flower-sim`
 //! the simulated ones.
 
+mod external;
 mod probe;
 mod real;
 mod resolver;
@@ -26,6 +28,7 @@ use std::{
 use flower_store::Disk;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+pub use external::{External, ResponseBody, VariableValues};
 pub use probe::{NoProbe, Probe};
 pub use real::{RealClock, RealLanes, RealNet};
 pub use seeds::SeedTree;
@@ -188,6 +191,10 @@ pub trait Net: Send + Sync {
     }
     /// The TLS layer, if this network has one.
     fn tls(&self) -> Option<&tls::Tls> {
+        None
+    }
+    /// What actions reach through this network, if not the host's own network and files.
+    fn external(&self) -> Option<Arc<dyn External>> {
         None
     }
 }

@@ -8,7 +8,7 @@ mod import;
 pub(crate) mod jobs;
 mod migrations;
 mod tenant;
-mod variables;
+pub(crate) mod variables;
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use tokio::sync::Semaphore;
 use crate::{
     config::{Options, ServeSettings},
     consensus::Consensus,
-    env::{Env, Fatal, Mono},
+    env::{Env, External, Fatal, Mono},
     metrics::Metrics,
     net::{forward::Forwarder, otlp::Tracer},
     partition::{
@@ -53,6 +53,8 @@ pub(crate) struct Group {
     pub workers: Workers,
     /// The worker that runs actions, and nothing else.
     pub action_workers: Workers,
+    /// The services and variables that actions use.
+    pub external: Arc<dyn External>,
     pub options: Options,
     pub router: Router,
     pub reader: Reader,
@@ -123,6 +125,7 @@ impl Group {
             queries,
             workers,
             action_workers: Workers::for_actions(env, settings.limits),
+            external: env.external(&options.app),
             options,
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),

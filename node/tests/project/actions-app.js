@@ -55,6 +55,7 @@ async function request(_, { url, abortMs, size, ...init }) {
   }
 }
 export const get = action(request);
+export const getHeaders = action(async (_, { url, method }) => Object.fromEntries((await fetch(url, { method })).headers));
 export const getBriefly = action({ timeoutMs: 1_000 }, request);
 
 // Jobs
@@ -104,6 +105,15 @@ export const stuck = endpoint({ timeoutMs: 200 }, () => new Promise((resolve) =>
 // Secrets
 
 export const settings = action((ctx) => [apiKey.get(ctx), spare.get(ctx) ?? null, region.get(ctx)]);
+export const tryEach = action((ctx) =>
+  [apiKey, region].map((setting) => {
+    try {
+      return setting.get(ctx);
+    } catch ({ code, message }) {
+      return { code, message };
+    }
+  }),
+);
 export const readInQuery = query((db) => apiKey.get(db));
 export const leak = action({ errors: { leaked: 400 } }, (ctx, { asFault }) => {
   const key = apiKey.get(ctx);

@@ -9,7 +9,12 @@ use super::{
     plan::storage,
     validate::ValidatedCluster,
 };
-use crate::{conditions::Reason, context::Ctx, crd::pod::is_object_name, error::Error};
+use crate::{
+    conditions::Reason,
+    context::Ctx,
+    crd::{App, pod::is_object_name},
+    error::Error,
+};
 
 /// An object that the spec names and that cannot be used.
 #[derive(Debug, Clone)]
@@ -166,6 +171,15 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
         if let Some(map) = &source.config_map_ref {
             add(Kind::ConfigMap, &map.name, "app.envFrom", None);
         }
+    }
+    if let Some(bundle) = cluster.app.as_ref().and_then(App::ca_bundle) {
+        let field = "app.egress.caBundle";
+        add(
+            Kind::ConfigMap,
+            &bundle.config_map_name,
+            field,
+            Some(&bundle.key),
+        );
     }
     all.extend(variables(cluster));
     all

@@ -281,17 +281,17 @@ fn replicas(spec: &FlowerClusterSpec) -> Result<u32, Refusal> {
 }
 
 fn app(spec: &FlowerClusterSpec) -> Result<Option<App>, Refusal> {
-    let list = spec.app.as_ref().and_then(App::egress_list);
-    match list
-        .unwrap_or_default()
-        .parse::<flower_api::egress::Policy>()
-    {
-        Ok(_) => Ok(spec.app.clone()),
-        Err(why) => refuse(
-            Reason::EgressInvalid,
-            format!("spec.app.egress.allow: {why}"),
-        ),
+    for (field, list) in [
+        ("allow", spec.app.as_ref().and_then(App::egress_list)),
+        ("deny", spec.app.as_ref().and_then(App::deny_list)),
+    ] {
+        let parsed = list.map(|list| list.parse::<flower_api::egress::Policy>());
+        if let Some(Err(why)) = parsed {
+            let message = format!("spec.app.egress.{field}: {why}");
+            return refuse(Reason::EgressInvalid, message);
+        }
     }
+    Ok(spec.app.clone())
 }
 
 fn end_users(spec: &FlowerClusterSpec) -> Result<Option<crd::end_users::EndUsers>, Refusal> {

@@ -198,6 +198,16 @@ impl App {
     pub(crate) fn egress_list(&self) -> Option<String> {
         Some(self.egress.as_ref()?.allow.join(",")).filter(|list| !list.is_empty())
     }
+
+    /// The destinations that they must not fetch, likewise.
+    pub(crate) fn deny_list(&self) -> Option<String> {
+        Some(self.egress.as_ref()?.deny.join(",")).filter(|list| !list.is_empty())
+    }
+
+    /// The additional CAs that `fetch` trusts.
+    pub(crate) fn ca_bundle(&self) -> Option<&CaBundle> {
+        self.egress.as_ref()?.ca_bundle.as_ref()
+    }
 }
 
 /// A Secret or a ConfigMap in the same namespace.
@@ -222,14 +232,42 @@ pub struct LocalName {
     pub name: String,
 }
 
-/// The destinations that actions may fetch. Public addresses are always allowed.
+/// The destinations that actions may fetch. Public ones are allowed unless they are denied.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct Egress {
     /// Private, loopback and link-local destinations: addresses, networks such as `10.0.0.0/8`,
     /// host names, and patterns such as `*.mail.svc.cluster.local`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64), inner(length(min = 1, max = 255)))]
     pub allow: Vec<String>,
+    /// Destinations that are refused even if they are public or allowed, in the same format.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64), inner(length(min = 1, max = 255)))]
+    pub deny: Vec<String>,
+    /// CAs that `fetch` trusts in addition to the public ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_bundle: Option<CaBundle>,
+}
+
+/// PEM certificates in a ConfigMap.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct CaBundle {
+    /// A ConfigMap in the same namespace. A change to its contents needs no restart.
+    #[schemars(length(min = 1, max = 253))]
+    #[x_kube(validation = Rule::new(OBJECT_NAME_RULE).message(OBJECT_NAME_MESSAGE))]
+    pub config_map_name: String,
+    /// The key that holds the certificates.
+    #[serde(default = "CaBundle::default_key")]
+    #[schemars(length(min = 1, max = 253), regex(pattern = r"^[-._a-zA-Z0-9]+$"))]
+    pub key: String,
+}
+
+impl CaBundle {
+    fn default_key() -> String {
+        "ca.crt".into()
+    }
 }
 
 /// Where a bundle is.

@@ -135,6 +135,44 @@ fn the_applications_variables_are_files_in_one_directory() {
         named(&container["env"], "FLOWER_EGRESS_ALLOW")["value"],
         "10.0.0.0/8,*.svc"
     );
+    // A spec from before these fields must keep its pod template.
+    for added in ["FLOWER_EGRESS_DENY", "FLOWER_EGRESS_CA_FILE", "egress-ca"] {
+        assert!(!pod.to_string().contains(added), "{added}");
+    }
+}
+
+#[test]
+fn every_group_gets_the_deny_list_and_the_additional_cas() {
+    let bundle = json!({ "configMapKeyRef": { "name": "app", "key": "app.js" } });
+    let ca_bundle = json!({ "configMapName": "trust", "key": "root.pem" });
+    let egress = json!({ "deny": ["2001:db8::/32", "*.example.org"], "caBundle": ca_bundle });
+    let spec = json!({ "app": { "bundle": bundle, "egress": egress }, "groups": 2 });
+    for cluster in validated("orders", spec).each_group() {
+        let all = build::build(&cluster, cluster.replicas, true);
+        let pod = all
+            .iter()
+            .find_map(|one| one.object.pointer("/spec/template/spec"))
+            .unwrap();
+        let named = |list: &Value, name: &str| {
+            let mut items = list.as_array().unwrap().iter();
+            items.find(|item| item["name"] == name).unwrap().clone()
+        };
+        let items = json!([{ "key": "root.pem", "path": "ca.crt" }]);
+        assert_eq!(
+            named(&pod["volumes"], "egress-ca")["configMap"],
+            json!({ "name": "trust", "items": items, "optional": true })
+        );
+        let container = &pod["containers"][0];
+        let mount = named(&container["volumeMounts"], "egress-ca");
+        assert_eq!(
+            named(&container["env"], "FLOWER_EGRESS_CA_FILE")["value"],
+            format!("{}/ca.crt", mount["mountPath"].as_str().unwrap())
+        );
+        assert_eq!(
+            named(&container["env"], "FLOWER_EGRESS_DENY")["value"],
+            "2001:db8::/32,*.example.org"
+        );
+    }
 }
 
 #[test]

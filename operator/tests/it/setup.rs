@@ -130,6 +130,13 @@ async fn a_rejected_bundle_and_a_refused_spec_are_metrics() {
     );
     world.pass().await;
     assert_reports(&world, "Accepted", "False EgressInvalid", "10.0.0.0/33");
+    let egress = json!({ "allow": [], "deny": ["https://example.org"] });
+    merge(
+        &world,
+        &json!({ "app": { "bundle": bundle, "egress": egress } }),
+    );
+    world.pass().await;
+    assert_reports(&world, "Accepted", "False EgressInvalid", "egress.deny");
 }
 
 #[tokio::test(start_paused = true)]

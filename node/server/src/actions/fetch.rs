@@ -1,26 +1,32 @@
-//! The `fetch` of actions. The egress policy applies to the resolved address of every connection,
-//! including those of redirects.
+//! The `fetch` of actions: redirects, limits and decoding, on top of the single requests that
+//! [`External`] sends.
 
-use std::{error::Error, io, net::IpAddr, sync::Arc};
+mod encoding;
+mod integrity;
+
+use std::sync::Arc;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use flower_api::{egress::Policy, wire::Problem};
+use flower_api::wire::Problem;
 use flower_engine::js::action::Failed;
+use futures::TryStreamExt;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
-use parking_lot::Mutex;
-use reqwest::{Client, Url, dns};
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    broken,
+    Actions, broken,
+    budget::Reservation,
     requests::{Context, Outcome},
 };
 use crate::{
     config::AppOptions,
+    env::{External, ResponseBody},
     net::otlp::{self, SpanKind},
 };
+use integrity::Integrity;
 
 const MAX_REDIRECTS: usize = 10;
 /// Headers about one connection or its framing, which an application cannot set.
@@ -127,50 +133,76 @@ pub(super) struct Request {
     method: String,
     url: String,
     redirect: String,
+    integrity: String,
     headers: WireHeaders,
     body: Option<WireBody>,
 }
 
-/// Resolves names to the addresses that the policy allows.
-struct Resolver(Policy);
+/// The request to send next.
+struct Outgoing {
+    method: Method,
+    url: Url,
+    headers: HeaderMap,
+    body: Bytes,
+}
 
-impl dns::Resolve for Resolver {
-    fn resolve(&self, name: dns::Name) -> dns::Resolving {
-        let policy = self.0.clone();
-        Box::pin(async move {
-            let name = name.as_str();
-            let found = tokio::net::lookup_host((name, 0)).await?;
-            let allowed = Vec::from_iter(found.filter(|to| policy.allows(Some(name), to.ip())));
-            match allowed.is_empty() {
-                true => Err(io::Error::other(refusal(name)).into()),
-                false => Ok(Box::new(allowed.into_iter()) as dns::Addrs),
-            }
-        })
+/// A response body that counts against the body limit and the memory of actions.
+struct Buffer<'a> {
+    actions: &'a Actions,
+    bytes: Vec<u8>,
+    memory: Vec<Reservation>,
+}
+
+impl<'a> Buffer<'a> {
+    fn new(actions: &'a Actions) -> Self {
+        Self {
+            actions,
+            bytes: Vec::new(),
+            memory: Vec::new(),
+        }
+    }
+
+    fn push(&mut self, chunk: &[u8]) -> Result<(), String> {
+        let fetcher = &self.actions.fetcher;
+        if self.bytes.len() + chunk.len() > fetcher.body_bytes {
+            return Err(fetcher.too_large("the response body"));
+        }
+        let reserved = self.actions.reserve(chunk.len());
+        self.memory
+            .push(reserved.map_err(|problem| problem.detail)?);
+        self.bytes.extend_from_slice(chunk);
+        Ok(())
+    }
+
+    /// Decodes the body, and removes the headers that described its encoded form. An endpoint can
+    /// then return the response as it is.
+    fn decoded(mut self, headers: &mut HeaderMap) -> Result<Self, String> {
+        if self.bytes.is_empty() {
+            return Ok(self);
+        }
+        for coding in encoding::codings(headers)? {
+            let mut decoded = Self::new(self.actions);
+            coding.decode(&self.bytes, |chunk| decoded.push(chunk))?;
+            self = decoded;
+            headers.remove(header::CONTENT_ENCODING);
+            headers.remove(header::CONTENT_LENGTH);
+        }
+        Ok(self)
     }
 }
 
-fn refusal(host: &str) -> String {
-    format!(
-        "{host} is a private, loopback or link-local destination; to allow it, add it to \
-         spec.app.egress.allow or FLOWER_EGRESS_ALLOW"
-    )
-}
-
 pub(super) struct Fetcher {
-    policy: Policy,
+    external: Arc<dyn External>,
     mock: Option<Url>,
     body_bytes: usize,
-    /// For `http` and for `https`, each created on first use.
-    clients: Mutex<[Option<Client>; 2]>,
 }
 
 impl Fetcher {
-    pub fn new(options: &AppOptions) -> Self {
+    pub fn new(options: &AppOptions, external: Arc<dyn External>) -> Self {
         Self {
-            policy: options.egress.clone(),
+            external,
             mock: options.fetch_mock.clone(),
             body_bytes: options.body_bytes,
-            clients: Mutex::default(),
         }
     }
 
@@ -205,77 +237,55 @@ impl Fetcher {
         }
     }
 
-    fn client(&self, url: &Url) -> Result<Client, String> {
-        let literal = url
-            .host_str()
-            .map(|host| host.trim_matches(['[', ']']).parse::<IpAddr>());
-        if let Some(Ok(address)) = literal
-            && !self.policy.allows(None, address)
-        {
-            return Err(refusal(&address.to_string()));
-        }
-        let known = &mut self.clients.lock()[usize::from(url.scheme() == "https")];
-        if let Some(client) = known {
-            return Ok(client.clone());
-        }
-        let builder = otlp::client_for(url)
-            .redirect(reqwest::redirect::Policy::none())
-            .dns_resolver(Arc::new(Resolver(self.policy.clone())))
-            .pool_max_idle_per_host(16);
-        Ok(known.insert(builder.build().map_err(cause)?).clone())
-    }
-
-    async fn send(&self, mut request: reqwest::Request) -> Result<reqwest::Response, String> {
-        let url = request.url().clone();
+    async fn send(&self, outgoing: &Outgoing) -> Result<http::Response<ResponseBody>, String> {
+        let url = &outgoing.url;
         if !matches!(url.scheme(), "http" | "https")
             || !url.username().is_empty()
             || url.password().is_some()
         {
             return Err("the URL must be http or https, without a user name or password".into());
         }
-        let body = request.body().and_then(reqwest::Body::as_bytes);
-        if matches!(*request.method(), Method::POST | Method::PUT)
-            && body.is_none_or(<[u8]>::is_empty)
-        {
+        let mut headers = outgoing.headers.clone();
+        if matches!(outgoing.method, Method::POST | Method::PUT) && outgoing.body.is_empty() {
             // As the Fetch standard requires; some servers respond with 411 otherwise.
-            request
-                .headers_mut()
-                .insert(header::CONTENT_LENGTH, HeaderValue::from(0));
+            headers.insert(header::CONTENT_LENGTH, HeaderValue::from(0));
         }
-        if let Some(mock) = &self.mock {
+        if self.mock.is_some() {
             let original = HeaderValue::try_from(url.as_str()).map_err(|why| why.to_string())?;
-            request.headers_mut().insert("flower-fetch-url", original);
-            *request.url_mut() = mock.clone();
+            headers.insert("flower-fetch-url", original);
         }
-        let sent = self.client(request.url())?.execute(request);
-        let response = sent.await.map_err(cause)?;
-        match response.headers().contains_key("flower-fetch-error") && self.mock.is_some() {
-            true => Err(response.text().await.map_err(cause)?),
-            false => Ok(response),
+        let target = self.mock.as_ref().unwrap_or(url).as_str().parse();
+        let mut request = http::Request::new(outgoing.body.clone());
+        *request.uri_mut() = target.map_err(|why| format!("the URL is invalid: {why}"))?;
+        *request.method_mut() = outgoing.method.clone();
+        *request.headers_mut() = headers;
+        let response = self.external.send(request).await?;
+        if response.headers().contains_key("flower-fetch-error") && self.mock.is_some() {
+            let chunks: Vec<Bytes> = response.into_body().try_collect().await?;
+            return Err(String::from_utf8_lossy(&chunks.concat()).into_owned());
         }
+        Ok(response)
     }
 
     /// Sends a request and follows its redirects. Returns the last response and its URL.
     async fn follow(
         &self,
-        mut request: reqwest::Request,
+        mut request: Outgoing,
         mode: &str,
-    ) -> Result<(reqwest::Response, Url), String> {
+    ) -> Result<(http::Response<ResponseBody>, Url), String> {
         for _ in 0..=MAX_REDIRECTS {
-            let response = self
-                .send(request.try_clone().ok_or("the body cannot be sent")?)
-                .await?;
+            let response = self.send(&request).await?;
             let location = response.headers().get(header::LOCATION);
             let redirects =
                 matches!(response.status().as_u16(), 301..=303 | 307 | 308) && mode != "manual";
             let Some(location) = location.filter(|_| redirects) else {
-                return Ok((response, request.url().clone()));
+                return Ok((response, request.url));
             };
             if mode == "error" {
                 return Err("the response is a redirect".into());
             }
             let next = request
-                .url()
+                .url
                 .join(&String::from_utf8_lossy(location.as_bytes()));
             redirect(
                 &mut request,
@@ -288,33 +298,27 @@ impl Fetcher {
 }
 
 /// Turns a request into the one that follows a redirect, as the Fetch standard does.
-fn redirect(request: &mut reqwest::Request, status: StatusCode, to: Url) {
+fn redirect(request: &mut Outgoing, status: StatusCode, to: Url) {
     let becomes_get = match status.as_u16() {
-        303 => request.method() != Method::HEAD,
-        301 | 302 => request.method() == Method::POST,
+        303 => request.method != Method::HEAD,
+        301 | 302 => request.method == Method::POST,
         _ => false,
     };
     if becomes_get {
-        (*request.method_mut(), *request.body_mut()) = (Method::GET, None);
-        request.headers_mut().remove(header::CONTENT_TYPE);
+        request.method = Method::GET;
+        request.body.clear();
+        request.headers.remove(header::CONTENT_TYPE);
     }
-    if to.origin() != request.url().origin() {
+    if to.origin() != request.url.origin() {
         for name in [
             header::AUTHORIZATION,
             header::COOKIE,
             header::PROXY_AUTHORIZATION,
         ] {
-            request.headers_mut().remove(name);
+            request.headers.remove(name);
         }
     }
-    *request.url_mut() = to;
-}
-
-/// The innermost reason for a failure. The outer ones include the URL, which may hold a credential.
-fn cause(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let chain = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
-    chain.last().map(ToString::to_string).unwrap_or_default()
+    request.url = to;
 }
 
 pub(super) async fn fetch(context: &Context, request: Request) -> Outcome {
@@ -351,45 +355,38 @@ async fn exchange(
     traceparent: Option<HeaderValue>,
 ) -> Result<Value, String> {
     let fetcher = &context.actions.fetcher;
-    let method = wanted.method.parse().map_err(|_| "the method is invalid")?;
-    let mut request = reqwest::Request::new(method, url.clone());
-    *request.headers_mut() = from_wire(wanted.headers).ok_or("a header is invalid")?;
-    // Responses are not decompressed.
-    request.headers_mut().remove(header::ACCEPT_ENCODING);
+    let integrity = Integrity::parse(&wanted.integrity)?;
+    let mut request = Outgoing {
+        method: wanted.method.parse().map_err(|_| "the method is invalid")?,
+        url: url.clone(),
+        headers: from_wire(wanted.headers).ok_or("a header is invalid")?,
+        body: wanted.body.map(WireBody::into_bytes).unwrap_or_default(),
+    };
     if let Some(traceparent) = traceparent {
         request
-            .headers_mut()
+            .headers
             .entry(otlp::TRACEPARENT)
             .or_insert(traceparent);
     }
-    let body = wanted.body.map(WireBody::into_bytes);
-    if body
-        .as_ref()
-        .is_some_and(|body| body.len() > fetcher.body_bytes)
-    {
+    if request.body.len() > fetcher.body_bytes {
         return Err(fetcher.too_large("the request body"));
     }
-    *request.body_mut() = body.map(Into::into);
-    let (mut response, last) = fetcher.follow(request, &wanted.redirect).await?;
-    let (mut body, mut memory) = (Vec::new(), Vec::new());
-    while let Some(chunk) = response.chunk().await.map_err(cause)? {
-        if body.len() + chunk.len() > fetcher.body_bytes {
-            return Err(fetcher.too_large("the response body"));
-        }
-        memory.push(
-            context
-                .actions
-                .reserve(chunk.len())
-                .map_err(|problem| problem.detail)?,
-        );
-        body.extend_from_slice(&chunk);
+    let (response, last) = fetcher.follow(request, &wanted.redirect).await?;
+    let (mut head, mut chunks) = response.into_parts();
+    let mut body = Buffer::new(&context.actions);
+    while let Some(chunk) = chunks.try_next().await? {
+        body.push(&chunk)?;
+    }
+    let body = body.decoded(&mut head.headers)?;
+    if let Some(integrity) = integrity {
+        integrity.verify(&body.bytes)?;
     }
     Ok(json!({
-        "status": response.status().as_u16(),
-        "statusText": response.status().canonical_reason().unwrap_or_default(),
-        "headers": to_wire(response.headers()),
+        "status": head.status.as_u16(),
+        "statusText": head.status.canonical_reason().unwrap_or_default(),
+        "headers": to_wire(&head.headers),
         "url": last.as_str(),
         "redirected": last != url,
-        "body": WireBody::of(&body),
+        "body": WireBody::of(&body.bytes),
     }))
 }

@@ -10,7 +10,7 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{
-    View, ViewError, deploy,
+    Deployment, View, ViewError, deploy,
     sequencer::{Command, Reply},
 };
 use parking_lot::Mutex;
@@ -171,9 +171,8 @@ impl Deployer {
             .load(deadline, inspect)
             .await?
             .map_err(|why| Box::new(bad_bundle(&why.problems.join("; "))))?;
-        if !stored {
-            self.group.variables(&manifest)?;
-        }
+        let hash = Deployment::fresh(source, manifest.clone()).hash;
+        self.check_variables(&hash, &manifest, deadline).await?;
         Ok(Arc::new(manifest))
     }
 

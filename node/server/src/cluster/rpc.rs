@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     env::Mono,
-    group::Group,
+    group::{Group, variables::Declarations},
     net::{forward::NoAnswer, problem::malformed},
     partition::write::route::Origin,
 };
@@ -76,6 +76,10 @@ pub(super) enum Request {
     OwnOutcomes(Partition),
     /// The partitions in which this queue has a due message.
     Due(String),
+    /// The members of the group that lack values for these variables.
+    GroupVariables(Declarations),
+    /// The same for the receiving node.
+    OwnVariables(Declarations),
 }
 
 impl Request {
@@ -93,6 +97,8 @@ impl Request {
             | Self::Restore(..)
             | Self::Canary(_)
             | Self::OwnOutcomes(_)
+            | Self::GroupVariables(_)
+            | Self::OwnVariables(_)
             | Self::Due(_) => false,
             Self::Run(command) => matches!(
                 **command,
@@ -308,6 +314,10 @@ impl Coordinator {
             Request::Validate(call) => json!(self.validator.validate(call, origin.deadline).await?),
             Request::GroupLoads => json!(self.group_loads(origin).await),
             Request::Due(queue) => json!(self.own_due(queue).await?),
+            Request::GroupVariables(declared) => {
+                json!(self.group_shortages(declared, origin).await)
+            }
+            Request::OwnVariables(declared) => json!(self.own_shortage(declared).await),
             Request::OwnLoads => json!(self.own_loads()),
             Request::Ties => json!(self.group.stored(Ties::read(&*fresh().await?))?),
             Request::Canary(partition) => json!(self.canary(partition, origin).await?),

@@ -68,6 +68,8 @@ impl Deployer {
             );
             Problem::new(409, code::STALE_DEPLOYMENT, "Unknown bundle", detail)
         })?;
+        self.check_variables(&stored.hash, &stored.manifest, deadline)
+            .await?;
         let work = Command::Deploy {
             source: stored.source.clone(),
             manifest: Arc::new(stored.manifest.clone()),

@@ -44,6 +44,7 @@ pub struct AppOptions {
     pub fetch_mock: Option<Url>,
     pub(crate) variables: Option<PathBuf>,
     pub(crate) egress: egress::Policy,
+    pub(crate) egress_ca: Option<PathBuf>,
     pub(crate) actions: usize,
     pub(crate) body_bytes: usize,
     pub(crate) otlp: Option<Url>,
@@ -53,7 +54,11 @@ pub struct AppOptions {
 impl AppOptions {
     pub(super) fn read(read: &mut Reader<'_>) -> Self {
         let egress = read.text("egress-allow").unwrap_or_default().parse();
-        let egress = egress.map_err(|why| read.wrong(format!("FLOWER_EGRESS_ALLOW: {why}")));
+        let egress: egress::Policy = egress
+            .map_err(|why| read.wrong(format!("FLOWER_EGRESS_ALLOW: {why}")))
+            .unwrap_or_default();
+        let egress = egress.denying(&read.text("egress-deny").unwrap_or_default());
+        let egress = egress.map_err(|why| read.wrong(format!("FLOWER_EGRESS_DENY: {why}")));
         let otlp = read.text("otlp-endpoint").and_then(|text| {
             let url = Url::parse(&format!(
                 "{}/v1/traces",
@@ -73,6 +78,7 @@ impl AppOptions {
             fetch_mock: None,
             variables: read.text("app-env").map(PathBuf::from),
             egress: egress.unwrap_or_default(),
+            egress_ca: read.text("egress-ca-file").map(PathBuf::from),
             actions: read.number("limit-actions", 2..=100_000) as usize,
             body_bytes: read.bytes("limit-action-body", KIB..=32 * MIB) as usize,
             otlp,

@@ -578,6 +578,19 @@ pub const SETTINGS: &[Setting] = &[
          networks, host names and patterns such as *.svc.cluster.local, separated by commas",
     ),
     setting(
+        "egress-deny",
+        "LIST",
+        "",
+        "Destinations that actions must not fetch, even if they are public or allowed, in the \
+         format of FLOWER_EGRESS_ALLOW",
+    ),
+    setting(
+        "egress-ca-file",
+        "PATH",
+        "",
+        "PEM file of CAs that fetch trusts in addition to the system's. A change needs no restart",
+    ),
+    setting(
         "otlp-endpoint",
         "URL",
         "",

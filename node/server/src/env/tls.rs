@@ -23,7 +23,7 @@ use tokio::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use crate::env::{ByteStream, Env, Fatal, Fut, Listener, Net};
+use crate::env::{ByteStream, Env, External, Fatal, Fut, Listener, Net};
 use files::{Files, Loaded};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
@@ -183,6 +183,10 @@ impl Net for Tls {
 
     fn tls(&self) -> Option<&Tls> {
         Some(self)
+    }
+
+    fn external(&self) -> Option<Arc<dyn External>> {
+        self.underlying().external()
     }
 }
 

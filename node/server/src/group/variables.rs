@@ -1,77 +1,122 @@
-//! The values of an application's variables and secrets. They are read from the host's files for
-//! each action, so they are never stored, and a rotation needs no restart.
+//! The values of an application's variables and secrets. They are read for each action, so they are
+//! never stored, and a rotation needs no restart.
 
-use std::{collections::BTreeMap, io, path::Path};
+use std::{collections::BTreeMap, time::Duration};
 
-use flower_api::{actions::MISSING_VARIABLE, dotenv, manifest::Manifest, wire::Problem};
-use flower_engine::js::action::MAX_VALUE_BYTES;
+use flower_api::{actions::MISSING_VARIABLE, manifest::Manifest};
+use flower_engine::js::action::{Failed, MAX_VALUE_BYTES};
 
 use super::Group;
-use crate::host::Host;
+use crate::{env::LaneId, host::Host};
 
-type Values = BTreeMap<String, String>;
+/// How long reading the values may take.
+const READ_LIMIT: Duration = Duration::from_secs(10);
+/// The name of the exception that `get()` throws in the SDK.
+const EXCEPTION: &str = "MissingVariableError";
 
-/// `None` if the file does not exist.
-fn read_file(path: &Path) -> Result<Option<String>, String> {
-    match Host::default().read(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        read => read
-            .map(Some)
-            .map_err(|why| format!("cannot read {}: {why}", path.display())),
+/// Names of variables, each with whether it is optional.
+pub(crate) type Declarations = Vec<(String, bool)>;
+
+pub(crate) fn declarations(manifest: &Manifest) -> Declarations {
+    let declared = manifest.variables.iter();
+    declared
+        .map(|(name, variable)| (name.clone(), variable.optional))
+        .collect()
+}
+
+/// What a node has for the declared variables.
+#[derive(Default)]
+pub(crate) struct Variables {
+    values: BTreeMap<String, String>,
+    /// Those that are required and not set.
+    missing: Vec<String>,
+    /// Those that cannot be read, with the reasons. They must not fall back to their defaults.
+    unreadable: BTreeMap<String, String>,
+    /// How to supply a value.
+    remedy: String,
+}
+
+impl Variables {
+    /// Why this node cannot run all of the application, if it cannot.
+    pub fn shortage(&self) -> Option<String> {
+        let missing = (!self.missing.is_empty()).then(|| self.needs(&self.missing.join(", ")));
+        self.unreadable.values().next().cloned().or(missing)
+    }
+
+    fn needs(&self, names: &str) -> String {
+        format!("the application needs a value for {names}; {}", self.remedy)
+    }
+
+    /// The values as the SDK reads them. `NAME:error` holds the message that `get()` throws.
+    pub fn for_action(&self) -> BTreeMap<String, String> {
+        let missing = self.missing.iter().map(|name| (name, self.needs(name)));
+        let unreadable = self
+            .unreadable
+            .iter()
+            .map(|(name, why)| (name, why.clone()));
+        let errors = missing
+            .chain(unreadable)
+            .map(|(name, why)| (format!("{name}:error"), why));
+        self.values.clone().into_iter().chain(errors).collect()
+    }
+
+    /// The size of the values.
+    pub fn bytes(&self) -> usize {
+        self.values.values().map(String::len).sum()
     }
 }
 
-fn read(path: &Path, manifest: &Manifest) -> Result<Values, String> {
-    let mut values = Values::new();
-    if Host::default().is_dir(path) {
-        for name in manifest.variables.keys() {
-            values.extend(read_file(&path.join(name))?.map(|value| (name.clone(), value)));
-        }
-    } else if let Some(text) = read_file(path)? {
-        values = dotenv::parse(&text).map_err(|why| format!("{}, {why}", path.display()))?;
+/// Sets the error code of an action that has not caught the exception of `get()`.
+pub(crate) fn classify(mut failed: Failed) -> Failed {
+    let thrown = failed.thrown.as_deref().unwrap_or_default();
+    if failed.problem.status == 500 && thrown.contains(EXCEPTION) {
+        failed.problem.code = MISSING_VARIABLE.into();
     }
-    // An empty value is a placeholder, and would make a dangerous key.
-    values.retain(|name, value| manifest.variables.contains_key(name) && !value.trim().is_empty());
-    match values
-        .iter()
-        .find(|(_, value)| value.len() > MAX_VALUE_BYTES)
-    {
-        Some((name, _)) => Err(format!(
-            "the value of {name} exceeds {MAX_VALUE_BYTES} bytes"
-        )),
-        None => Ok(values),
-    }
+    failed
 }
 
 impl Group {
-    /// The values that a bundle declares.
-    ///
-    /// # Errors
-    /// `missing-variable` if a required one has no value, or the files cannot be read.
-    pub(crate) fn variables(&self, manifest: &Manifest) -> Result<Values, Box<Problem>> {
-        let refusal = |detail: String| {
-            let problem = Problem::new(422, MISSING_VARIABLE, "Missing variable", detail);
-            Box::new(problem.setting("FLOWER_APP_ENV"))
-        };
-        let path = self.options.app.variables.as_deref();
-        let values = path
-            .filter(|_| !manifest.variables.is_empty())
-            .map(|path| read(path, manifest));
-        let values = values.transpose().map_err(refusal)?.unwrap_or_default();
-        let declared = manifest.variables.iter();
-        let missing = declared.filter(|(name, one)| !one.optional && !values.contains_key(*name));
-        let missing = Vec::from_iter(missing.map(|(name, _)| name.as_str())).join(", ");
-        if missing.is_empty() {
-            return Ok(values);
+    /// Reads this node's current values.
+    pub(crate) async fn variables(&self, declared: &[(String, bool)]) -> Variables {
+        let mut variables = Variables::default();
+        if declared.is_empty() {
+            return variables;
         }
-        let remedy = match path.filter(|path| !Host::default().is_dir(path)) {
-            Some(file) => format!("add NAME=value to {}", file.display()),
-            None => {
-                "add it to a Secret or ConfigMap in spec.app.envFrom, or to FLOWER_APP_ENV".into()
+        let names = declared.iter().map(|(name, _)| name.clone()).collect();
+        let read = self.external.variables(names);
+        let mut found = self.env.within(READ_LIMIT, read).await;
+        for (name, optional) in declared {
+            let value = match &mut found {
+                Some(found) => found.remove(name).unwrap_or(Ok(String::new())),
+                None => Err(format!("reading {name} timed out; check the node's disks")),
+            };
+            match value {
+                Ok(value) if value.len() > MAX_VALUE_BYTES => {
+                    let why = format!("the value of {name} exceeds {MAX_VALUE_BYTES} bytes");
+                    variables.unreadable.insert(name.clone(), why);
+                }
+                // An empty value is a placeholder, and would make a dangerous key.
+                Ok(value) if value.trim().is_empty() => {
+                    variables.missing.extend((!optional).then(|| name.clone()));
+                }
+                Ok(value) => drop(variables.values.insert(name.clone(), value)),
+                Err(why) => drop(variables.unreadable.insert(name.clone(), why)),
             }
-        };
-        Err(refusal(format!(
-            "the application needs a value for {missing}; {remedy}"
-        )))
+        }
+        if !variables.missing.is_empty() {
+            variables.remedy = self.remedy().await;
+        }
+        variables
+    }
+
+    async fn remedy(&self) -> String {
+        if let Some(path) = self.options.app.variables.clone() {
+            let file = move || Some(path).filter(|path| !Host::default().is_dir(path));
+            let file = self.env.run_on(LaneId::Files, file);
+            if let Some(Ok(Some(file))) = self.env.within(READ_LIMIT, file).await {
+                return format!("add NAME=value to {}", file.display());
+            }
+        }
+        "add it to a Secret or ConfigMap in spec.app.envFrom, or to FLOWER_APP_ENV".into()
     }
 }

@@ -17,6 +17,7 @@ pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_BACKUP_URL";
 const TLS_DIR: &str = "/etc/flower/tls";
 const JWT_DIR: &str = "/etc/flower/jwt";
 const APP_ENV_DIR: &str = "/etc/flower/app-env";
+const EGRESS_CA_DIR: &str = "/etc/flower/egress-ca";
 
 /// Whether the database container sets a variable.
 pub(crate) fn sets(pod: &PodSpec, variable: &str) -> bool {
@@ -101,11 +102,20 @@ fn end_user_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<S
 
 fn app_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<String>)> {
     let directory = (!cluster.env_from().is_empty()).then(|| APP_ENV_DIR.to_owned());
+    let ca_bundle = cluster.app.as_ref().and_then(App::ca_bundle);
     vec![
         ("FLOWER_APP_ENV", directory),
         (
             "FLOWER_EGRESS_ALLOW",
             cluster.app.as_ref().and_then(App::egress_list),
+        ),
+        (
+            "FLOWER_EGRESS_DENY",
+            cluster.app.as_ref().and_then(App::deny_list),
+        ),
+        (
+            "FLOWER_EGRESS_CA_FILE",
+            ca_bundle.map(|_| format!("{EGRESS_CA_DIR}/{}", file::CA)),
         ),
     ]
 }
@@ -131,6 +141,16 @@ fn add_app_env(sources: &[EnvSource], pod: &mut Value) {
 
 pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
     add_app_env(cluster.env_from(), pod);
+    if let Some(bundle) = cluster.app.as_ref().and_then(App::ca_bundle) {
+        // Missing certificates must not keep the database from starting.
+        let items = [json!({ "key": bundle.key, "path": file::CA })];
+        let map = json!({ "name": bundle.config_map_name, "items": items, "optional": true });
+        push(
+            &mut pod["volumes"],
+            json!({ "name": "egress-ca", "configMap": map }),
+        );
+        mount(pod, "egress-ca", EGRESS_CA_DIR, true);
+    }
     if let Some(secret) = cluster
         .end_users
         .as_ref()

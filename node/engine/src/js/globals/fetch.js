@@ -190,6 +190,8 @@
       this.method = `${init?.method ?? base?.method ?? "GET"}`.toUpperCase();
       /** @type {string} */
       this.redirect = init?.redirect ?? base?.redirect ?? "follow";
+      /** @type {string} */
+      this.integrity = `${init?.integrity ?? base?.integrity ?? ""}`;
       /** @type {AbortSignal} */
       this.signal = init?.signal ?? base?.signal ?? new AbortController().signal;
       if (this.body && (this.method === "GET" || this.method === "HEAD")) {
@@ -246,8 +248,8 @@
 
   /** @type {(input: unknown, init?: unknown) => Promise<Response>} */
   async function fetch(input, init) {
-    const { method, url, redirect, headers, body, signal } = new Request(input, init);
-    const what = { op: "fetch", method, url, redirect, headers: [...headers], body: consume(body) };
+    const { method, url, redirect, integrity, headers, body, signal } = new Request(input, init);
+    const what = { op: "fetch", method, url, redirect, integrity, headers: [...headers], body: consume(body) };
     const received = await actions.request(what, signal).catch((error) => {
       throw signal.aborted ? signal.reason : Object.assign(new TypeError(error.message), { code: error.code });
     });
