@@ -98,6 +98,11 @@ fn migrations_run_once_in_every_partition() {
 }
 
 #[test]
+fn restores_keep_jobs_and_table_imports_exactly_once() {
+    node_test("restored-jobs.mjs");
+}
+
+#[test]
 fn deletions_follow_their_rules() {
     node_test("deleting.mjs");
 }

@@ -75,9 +75,14 @@ pub(super) struct RestoreArgs {
     /// The partition to export; `_` by default.
     #[arg(long, value_name = "NAME", requires = "export", value_parser = Partition::new)]
     partition: Option<Partition>,
-    /// Leave this timer's jobs out of the export, so that they do not run after an import. Can be
-    /// repeated.
-    #[arg(long, value_name = "NAME", requires = "export")]
+    /// Leave the jobs of this timer or action out of the export, so that they do not run after an
+    /// import. Can be repeated.
+    #[arg(
+        long,
+        visible_alias = "without-job",
+        value_name = "NAME",
+        requires = "export"
+    )]
     without_timer: Vec<String>,
     /// Replace a lost group of a running cluster, keeping the cluster's id.
     #[arg(long, requires_all = ["group", "advertise"], conflicts_with = "cluster")]

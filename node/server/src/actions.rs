@@ -6,6 +6,7 @@ mod calls;
 mod crypto;
 pub(crate) mod fetch;
 mod requests;
+mod restores;
 mod scheduled;
 mod steps;
 

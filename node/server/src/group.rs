@@ -19,6 +19,7 @@ use flower_api::{
     wire::{Problem, ReadClass, code},
 };
 use flower_engine::{
+    partition::restore::Rollbacks,
     receipt::{self, IdempotencyKey, Receipt, Scope},
     sequencer::{Command, Mark, Reply, SequencerSettings},
 };
@@ -284,7 +285,11 @@ impl Group {
             .view_of(&partition, ReadClass::Fresh, deadline)
             .await?;
         match receipt::find(&*view, scope, key) {
-            Ok(Some(receipt)) => Ok(Found::Stored(Box::new(receipt))),
+            Ok(Some(mut receipt)) => {
+                let rollbacks = self.stored(Rollbacks::of(&partition.within(&*view)))?;
+                rollbacks.revise_table_import(key.as_str(), &mut receipt);
+                Ok(Found::Stored(Box::new(receipt)))
+            }
             Ok(None) => Ok(Found::Nothing),
             Err(error) => {
                 self.env.tasks.fail(Fatal::new(error.to_string()));

@@ -130,6 +130,23 @@ test("onDelete rules", async (t) => {
     await deletesOnly([team, issues[1], ...comments[1]], () => remove("teams", team));
   });
 
+  await t.test("the limit counts rows, not index entries or references", async () => {
+    await dev.deploy(`${APP}table("photos", {
+      team: t.id("teams", { onDelete: "cascade" }),
+      issues: t.list(t.id("issues", { onDelete: "clear" })),
+      tags: t.list(t.int()),
+    }, { indexes: { byTag: ["team", "tags"] } });
+    export const photoIssues = query({ args: {} }, (db) => db.photos.all().map(({ issues }) => issues));`);
+    const [team, other] = await insertAll("teams", [{}, {}]);
+    const issues = await insertAll("issues", Array(10).fill({ team }));
+    const tags = Array.from({ length: 400 }, (_, tag) => tag);
+    await insertAll("photos", Array(WRITE_LIMIT / 4).fill({ team: other, issues, tags: [] }));
+    for (let batch = 0; batch < 10; batch++) await insertAll("photos", Array(WRITE_LIMIT / 20).fill({ team, issues, tags }));
+    await remove("teams", team);
+    assert.deepEqual(await client.query("photoIssues"), Array(WRITE_LIMIT / 4).fill([]));
+    await remove("teams", other);
+  });
+
   await t.test("a rule that a deployment adds covers existing rows", async () => {
     await dev.deploy(APP.replace('t.id("members", { onDelete: "clear" })', 't.id("members")'));
     const [kept, cleared] = await insertAll("members", [{}, {}]);

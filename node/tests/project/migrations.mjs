@@ -190,3 +190,15 @@ test("each row is migrated once although the leader is killed", async (t) => {
   assert.deepEqual([rows, finished], [ROWS, 1]);
   assert.deepEqual(await runs(dev, "acme"), Array(ROWS).fill(1));
 });
+
+test("migrations work in a full partition", async (t) => {
+  const dev = await startDev(t, app(NAME));
+  await populate(dev, { acme: 300 });
+  await dev.flower("partition quota acme --stored-bytes 1000");
+  const note = () => dev.client.partition("acme").mutate("note", { n: 0 });
+  await eventually(() => assert.rejects(note, { code: "storage-quota-exceeded" }));
+  await dev.deploy(app('displayName: t.text().renamedFrom("name")', 'migration("grow", items, () => ({ runs: 1000 }));'));
+  await dev.flower("migrations --wait");
+  await dev.deploy(app("displayName: t.text()"));
+  assert.deepEqual((await read(dev, "acme"))[299], { n: 299, runs: 1000, displayName: "item 299" });
+});

@@ -6,7 +6,7 @@ use crate::ids::PartitionId;
 
 /// Longest id of a restore, in bytes.
 pub const MAX_RESTORE_ID_BYTES: usize = 300;
-/// Most timers that a restore can leave out.
+/// Most timers, cron schedules and actions that a restore can leave out.
 pub const MAX_OMITTED_TIMERS: usize = 64;
 
 /// Rolls a named partition back to a time. Repeat the request until its [`PartitionRestore`] has
@@ -20,7 +20,8 @@ pub struct RestorePartition {
     pub id: String,
     /// The time, in Unix milliseconds.
     pub time_ms: u64,
-    /// Timers whose pending and failed jobs are left out.
+    /// Timers and actions whose pending and failed jobs are left out, and cron schedules whose missed
+    /// run is.
     #[serde(default)]
     pub without_timers: Vec<String>,
 }
@@ -92,7 +93,7 @@ impl RestorePartition {
         check_restore_id(&self.id)?;
         if self.without_timers.len() > MAX_OMITTED_TIMERS {
             return Err(format!(
-                "a restore can leave out at most {MAX_OMITTED_TIMERS} timers"
+                "a restore can leave out at most {MAX_OMITTED_TIMERS} timers, cron schedules and actions"
             ));
         }
         Ok(())

@@ -30,8 +30,9 @@ pub(super) struct RestoreArgs {
     /// Delete the data that the last restore replaced, or the copy of an interrupted one.
     #[arg(long, group = "action")]
     discard_undo: bool,
-    /// Leave out the jobs of this timer, so that it does not repeat its damage. Repeatable.
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["undo", "discard_undo"])]
+    /// Leave out the jobs of this timer or action, or the missed run of this cron schedule, so that
+    /// it does not repeat its damage. Repeatable.
+    #[arg(long, visible_alias = "without-job", value_name = "NAME", conflicts_with_all = ["undo", "discard_undo"])]
     without_timer: Vec<String>,
     /// Identifies the restore, which runs once. By default its time.
     #[arg(long)]

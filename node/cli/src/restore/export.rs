@@ -3,17 +3,20 @@
 
 use std::{io::Write, ops::Bound, path::Path, sync::Arc};
 
-use anyhow::{Context, Error, Result, anyhow, bail, ensure};
+use anyhow::{Context, Error, Result, anyhow, bail};
 use flower_api::{
     ClusterId, GroupId, MemberId,
     backup::{Restored, Target},
-    jobs::{Kind, Summary},
+    jobs::Kind,
 };
 use flower_engine::{
-    Direction, Overlay, PatchBuilder, Space, View, deploy,
+    Direction, Overlay, PatchBuilder, Space, View,
     export::{Exporter, Source},
-    jobs,
-    partition::{Partition, catalog::State},
+    partition::{
+        Partition,
+        catalog::State,
+        restore::{OverdueJob, overdue_jobs},
+    },
 };
 use flower_server::{
     backup::{catalog, plan::Plan, store::Folder},
@@ -188,11 +191,12 @@ impl Scratch {
 
     async fn export(&self, args: &RestoreArgs, group: GroupId, file: &Path) -> Result<Written> {
         let partition = args.partition.clone().unwrap_or_default();
-        let view = without_timers(partition.view(self.view.clone()), &args.without_timer)?;
+        let view = partition.view(self.view.clone());
         let mut restored = self.restored.clone();
         restored
             .warnings
             .extend(overdue_timers(&*view, &args.without_timer)?);
+        let view = without_timers(view, &args.without_timer)?;
         let source = Source {
             cluster: Some(self.restored.source.clone()),
             group,
@@ -218,41 +222,41 @@ impl Scratch {
     }
 }
 
-/// A warning for each timer, other than the `omitted` ones, that would run right after an import.
+/// Fails unless the `omitted` jobs exist. Returns a warning for each other timer or action that
+/// would run right after an import.
 fn overdue_timers(view: &dyn View, omitted: &[String]) -> Result<Vec<String>> {
-    let Some(deployment) = deploy::current(view)? else {
-        return Ok(Vec::new());
-    };
-    let mut timers = jobs::summaries(view, &deployment, RealClock::new().wall_ms())?;
-    timers.retain(|one| {
-        one.declaration.kind == Kind::Timer && one.overdue_ms > 0 && !omitted.contains(&one.name)
-    });
-    let warning = |Summary { name, pending, .. }| {
+    let overdue = overdue_jobs(view, omitted, RealClock::new().wall_ms())?.map_err(Error::msg)?;
+    // An export does not hold the next run of a cron schedule.
+    let exported = overdue.into_iter().filter(|job| job.kind != "cron");
+    let warning = |OverdueJob {
+                       kind,
+                       name,
+                       pending,
+                       ..
+                   }| {
         format!(
-            "timer '{name}' is overdue ({pending} pending) and runs as soon as the export is \
+            "{kind} '{name}' is overdue ({pending} pending) and runs as soon as the export is \
              imported; to leave its jobs out, add --without-timer {name}"
         )
     };
-    Ok(timers.into_iter().map(warning).collect())
+    Ok(exported.map(warning).collect())
 }
 
-/// Hides the pending and failed jobs of the timers with these names.
+/// Hides the pending and failed jobs of the timers and actions with these names.
 fn without_timers(view: Arc<dyn View>, names: &[String]) -> Result<Arc<dyn View>> {
-    let (deployment, mut hidden) = (deploy::current(&*view)?, PatchBuilder::new());
+    let mut hidden = PatchBuilder::new();
     for name in names {
-        let declared = deployment
-            .as_ref()
-            .and_then(|app| app.manifest.jobs.get(name));
-        ensure!(
-            declared.is_some_and(|job| job.kind == Kind::Timer),
-            "the application has no timer '{name}'"
-        );
-        let [from, to] = [0, 1].map(|end| [b"_\0__timer_", name.as_bytes(), &[end]].concat());
-        let (from, to) = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
-        view.scan(Space::Data, from, to, Direction::Forward, &mut |key, _| {
-            hidden.delete(Space::Data, key.to_vec());
-            true
-        })?;
+        for kind in [Kind::Timer, Kind::Queue] {
+            let [from, to] = ['\0', '\x01'].map(|end| format!("_\0__{kind}_{name}{end}"));
+            let (from, to) = (
+                Bound::Included(from.as_bytes()),
+                Bound::Excluded(to.as_bytes()),
+            );
+            view.scan(Space::Data, from, to, Direction::Forward, &mut |key, _| {
+                hidden.delete(Space::Data, key.to_vec());
+                true
+            })?;
+        }
     }
     Ok(Arc::new(Overlay::new(view, vec![Arc::new(hidden.seal())])))
 }

@@ -6,7 +6,8 @@
 //! receipt, while different rows fail with `key-reused`. So no local state is needed, and the file
 //! may be edited from the line where the import stopped.
 //!
-//! Rejected batches leave receipts too, so each link of the chain has numbered attempts.
+//! Rejected batches leave receipts too, so each link of the chain has numbered attempts. The node
+//! also reports a batch as rejected once a restore has rolled it back.
 //!
 //! A changed flag or an edit near the start of the file starts a new chain. To notice that, an
 //! import also leaves the receipt of an empty write under a key that derives from the file's path.
@@ -145,6 +146,7 @@ impl<'a> Upload<'a> {
             if self.done() == 0 {
                 self.check_new_file().await?;
             } else if let Some(key) = self.file_key.take() {
+                let (key, _) = self.file_mark(&key).await?;
                 self.remote.insert(self.insertion(0), &key).await?;
             }
             self.fill(1)?;
@@ -152,11 +154,25 @@ impl<'a> Upload<'a> {
         Ok(())
     }
 
+    /// The first key for the file's mark that no restore has rolled back, and whether it is used.
+    async fn file_mark(&self, file_key: &str) -> Result<(String, bool), AdminError> {
+        let mut key = file_key.to_owned();
+        let mut attempt = 0;
+        loop {
+            match self.remote.receipt(&key).await? {
+                Some(Receipt { result: None, .. }) => attempt += 1,
+                receipt => return Ok((key, receipt.is_some())),
+            }
+            key = format!("{file_key}-{attempt}");
+        }
+    }
+
     async fn check_new_file(&self) -> Result<(), Failure> {
         let Some(key) = self.file_key.as_ref().filter(|_| !self.again) else {
             return Ok(());
         };
-        if self.remote.receipt(key).await?.is_none() || self.table_is_empty().await? {
+        let (_, is_marked) = self.file_mark(key).await?;
+        if !is_marked || self.table_is_empty().await? {
             return Ok(());
         }
         Err(Failure::here(

@@ -22,7 +22,7 @@ use crate::{
     },
     deploy::{self, Deployment},
     error::ViewError,
-    partition::owner_of,
+    partition::{owner_of, restore::Rollbacks},
     txn::receipt::{self, Ended},
 };
 
@@ -64,6 +64,7 @@ pub struct Exporter {
     view: Arc<dyn View>,
     source: Source,
     deployment: Option<Arc<Deployment>>,
+    rollbacks: Rollbacks,
     /// The current section, and the last key read from it.
     at: Option<(usize, Option<Vec<u8>>)>,
     counts: Counts,
@@ -92,6 +93,7 @@ impl Exporter {
             view,
             source,
             deployment: None,
+            rollbacks: Rollbacks::default(),
             at: None,
             counts: Counts::default(),
             hash: Sha256::new(),
@@ -137,6 +139,7 @@ impl Exporter {
     }
 
     fn begin(&mut self, out: &mut Vec<u8>) -> Result<(), ViewError> {
+        self.rollbacks = Rollbacks::of(&*self.view)?;
         let header = wire::Header {
             format: wire::FORMAT,
             program: self.source.program.clone(),
@@ -237,7 +240,7 @@ impl Exporter {
             Part::Receipts if value.is_empty() => None,
             Part::Receipts => {
                 self.counts.receipts += 1;
-                Some(Line::Receipt(receipt_line(key, value)?))
+                Some(Line::Receipt(receipt_line(key, value, &self.rollbacks)?))
             }
             Part::Roots(Space::Data) | Part::Cells(Space::Data) if row => None,
             Part::Roots(space) => self.root_line(space, key, value)?.map(Line::Root),
@@ -317,12 +320,17 @@ fn row_line(key: &[u8], value: &[u8]) -> Result<wire::Row, ViewError> {
     })
 }
 
-fn receipt_line(key: &[u8], value: &[u8]) -> Result<wire::Receipt, ViewError> {
+fn receipt_line(
+    key: &[u8],
+    value: &[u8],
+    rollbacks: &Rollbacks,
+) -> Result<wire::Receipt, ViewError> {
     let bad = || damaged("the key of a receipt");
     let (_, rest) = owner_of(Space::Receipts, key).ok_or_else(bad)?;
     let text = std::str::from_utf8(rest).map_err(|_| bad())?;
     let (subject, key) = text.split_once('\0').ok_or_else(bad)?;
-    let receipt = receipt::Receipt::decode(value)?;
+    let mut receipt = receipt::Receipt::decode(value)?;
+    rollbacks.revise_exported(subject, key, &mut receipt);
     Ok(wire::Receipt {
         subject: subject.to_owned(),
         key: key.to_owned(),

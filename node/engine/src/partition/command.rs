@@ -130,6 +130,15 @@ pub struct Floor {
 }
 
 impl Command {
+    /// The command that prepares a group for records of this level, if any does. Every release with
+    /// several groups reads those below [`FeatureLevel::TENANTS`].
+    pub fn enabling(level: FeatureLevel) -> Option<Self> {
+        if level >= FeatureLevel::WORKFLOWS {
+            return Some(Self::EnableWorkflows);
+        }
+        (level >= FeatureLevel::TENANTS).then_some(Self::EnableTenantOperations)
+    }
+
     /// The feature level that the group must reach before this command commits.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
@@ -145,6 +154,10 @@ impl Command {
                 let level = bundle.manifest().map(|manifest| manifest.feature_level());
                 level.unwrap_or_default().max(FeatureLevel::TENANTS)
             }
+            Self::Restore(.., restore::Change::Stage(_, batch)) => {
+                batch.feature_level().max(FeatureLevel::TENANTS)
+            }
+            Self::EnableWorkflows => FeatureLevel::WORKFLOWS,
             Self::SetQuota(..)
             | Self::EnableTenantOperations
             | Self::Restore(..)
@@ -155,7 +168,6 @@ impl Command {
             | Self::Succeed(_)
             | Self::CreateMigrated(..)
             | Self::SetFirstTimeline(_) => FeatureLevel::TENANTS,
-            Self::EnableWorkflows => FeatureLevel::WORKFLOWS,
         }
     }
 

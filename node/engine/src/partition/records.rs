@@ -3,13 +3,18 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use flower_api::features::FeatureLevel;
+use flower_api::{features::FeatureLevel, plain};
 use serde::{Deserialize, Serialize};
 
 use super::{canary, catalog::List, command::Step, owner_of, quota, restore};
 use crate::{
     Direction, Space, View, ViewError, Write,
-    data::{key::meta, partition::Partition},
+    data::{
+        jobs::{has_steps, is_hidden},
+        key::meta,
+        partition::Partition,
+        record,
+    },
     deploy::{self, layout},
     txn::receipt,
 };
@@ -107,16 +112,32 @@ impl Records {
         self.writes.is_empty()
     }
 
-    /// Whether the batch stores a record of a quota, a restore, a canary or a migration, or a bundle
-    /// that needs their feature level. Older releases would ignore those.
+    /// Whether the batch needs [`FeatureLevel::TENANTS`] or higher.
     pub fn has_tenant_operations(&self) -> bool {
+        self.feature_level() >= FeatureLevel::TENANTS
+    }
+
+    /// The feature level that its bundles, its jobs with steps, and its records of quotas, restores,
+    /// canaries and migrations need. Older releases would ignore those.
+    pub fn feature_level(&self) -> FeatureLevel {
         let keys = [quota::KEY, restore::KEY, canary::KEY];
-        let mut stored = self.writes.iter().filter(|write| write.value.is_some());
-        let is_new = |key: &[u8]| keys.contains(&key) || key.starts_with(meta::MIGRATION);
-        let mut levels =
-            (self.bundles.iter()).flat_map(|(_, bundle)| deploy::feature_level(bundle));
-        stored.any(|write| write.space == Space::Meta && is_new(&write.key))
-            || levels.any(|level| level >= FeatureLevel::TENANTS)
+        let records = self
+            .writes
+            .iter()
+            .filter_map(|Write { space, key, value }| {
+                let value = value.as_ref()?;
+                Some(match space {
+                    Space::Meta if keys.contains(&&key[..]) || key.starts_with(meta::MIGRATION) => {
+                        FeatureLevel::TENANTS
+                    }
+                    Space::Meta => restore::spare_feature_level(key, value),
+                    Space::Data => row_feature_level(key, value),
+                    _ => FeatureLevel::BASE,
+                })
+            });
+        let bundles = self.bundles.iter();
+        let bundles = bundles.map(|(_, bundle)| bundle_feature_level(bundle));
+        records.chain(bundles).max().unwrap_or_default()
     }
 
     fn is_full(&self) -> bool {
@@ -144,6 +165,25 @@ impl Records {
         self.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
         self.writes.push(Write { space, key, value });
         Ok(())
+    }
+}
+
+/// The feature level of a stored bundle. One that is corrupt fails when it is loaded.
+pub(super) fn bundle_feature_level(record: &[u8]) -> FeatureLevel {
+    deploy::feature_level(record).unwrap_or_default()
+}
+
+/// The feature level of a row, whose key lacks the partition's prefix.
+pub(super) fn row_feature_level(key: &[u8], value: &[u8]) -> FeatureLevel {
+    let table = key.split(|byte| *byte == 0).next();
+    let table = table.and_then(|name| str::from_utf8(name).ok());
+    let job = table.filter(|name| is_hidden(name)).and_then(|table| {
+        let row = plain::object(record::body(value)?).ok()?;
+        Some((table, row))
+    });
+    match job.is_some_and(|(table, row)| has_steps(table, &row)) {
+        true => FeatureLevel::WORKFLOWS,
+        false => FeatureLevel::BASE,
     }
 }
 

@@ -4,6 +4,8 @@
 //! and [`swap`] exchanges the two in batches. An undo exchanges them again. Every step is recorded
 //! in the state, so a new leader continues it, and a move or deletion includes the kept data.
 
+mod overdue;
+mod rollbacks;
 mod swap;
 #[cfg(test)]
 mod tests;
@@ -19,7 +21,10 @@ use super::{
 };
 use crate::{CallError, Space, View, ViewError, data::partition::Partition};
 
+pub use overdue::{OverdueJob, overdue_jobs};
+pub use rollbacks::Rollbacks;
 pub use swap::Batch;
+pub(super) use swap::spare_feature_level;
 
 /// The key of the [`Record`] in a partition's metadata.
 pub(super) const KEY: &[u8] = b"restore";
@@ -66,6 +71,7 @@ pub struct Record {
     pub kept: Option<Spare>,
     /// The last key that the exchange in progress has passed.
     cursor: Vec<u8>,
+    rollbacks: Rollbacks,
 }
 
 /// A restore that has run.
@@ -95,6 +101,9 @@ pub struct Spare {
     /// Part of its keys: the revision at which it began.
     slot: u64,
     batches: u64,
+    /// The last revision of its records. Older releases omit it.
+    #[serde(default)]
+    revision: Option<Revision>,
 }
 
 impl Record {
@@ -106,7 +115,11 @@ impl Record {
         let Some(json) = group.get(Space::Meta, &partition.prefixed(Space::Meta, KEY))? else {
             return Ok(Self::default());
         };
-        serde_json::from_slice(&json).map_err(|why| {
+        Self::decode(partition, &json)
+    }
+
+    fn decode(partition: &Partition, json: &[u8]) -> Result<Self, ViewError> {
+        serde_json::from_slice(json).map_err(|why| {
             ViewError(format!(
                 "the restore record of '{partition}' is corrupt: {why}"
             ))
@@ -130,6 +143,15 @@ impl Record {
 
     fn spares(&self) -> impl Iterator<Item = &Spare> {
         self.staged.iter().chain(&self.kept)
+    }
+
+    /// Notes that the partition exchanges its data with the kept records at this revision.
+    fn note_exchange(&mut self, at: Revision) {
+        let kept = self.kept.as_mut();
+        let last = Revision(at.0.saturating_sub(1));
+        if let Some(to) = kept.and_then(|spare| spare.revision.replace(last)) {
+            self.rollbacks.push(at, to);
+        }
     }
 
     fn staging(&mut self, partition: &Partition, id: &str) -> Result<&mut Spare, CallError> {
@@ -186,6 +208,9 @@ impl Step<'_> {
             }
             (_, None) => self.prepare(&mut record, partition, id, change)?,
         };
+        if swaps {
+            record.note_exchange(self.drawn.revision);
+        }
         if record != old {
             self.save(partition, &record);
             Flag::Restoring.set(&mut self.patch, partition, true);
@@ -214,6 +239,7 @@ impl Step<'_> {
                 warnings: Vec::new(),
                 slot: self.drawn.revision.0,
                 batches: 0,
+                revision: None,
             });
             return Ok(false);
         }
@@ -224,9 +250,13 @@ impl Step<'_> {
                 spare.batches += 1;
             }
             Change::Seal {
-                batches, warnings, ..
+                batches,
+                revision,
+                warnings,
             } if *batches == spare.batches => {
-                (spare.sealed, spare.warnings) = (true, warnings.clone())
+                spare.sealed = true;
+                spare.revision = Some(*revision);
+                spare.warnings.clone_from(warnings);
             }
             Change::Swap if spare.sealed => {
                 let past = Past {

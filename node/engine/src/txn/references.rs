@@ -1,7 +1,10 @@
 //! The `onDelete` rules of id fields. A deletion finds all affected rows before it writes, so that
 //! a handler that catches a `restrict` error has changed nothing.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Bound,
+};
 
 use flower_api::manifest::{FieldType, OnDelete, Table};
 use serde_json::Value;
@@ -13,6 +16,9 @@ use crate::{
     limits::setting,
     problem,
 };
+
+/// Index entries that one scan visits.
+const ENTRIES_AT_ONCE: u64 = 256;
 
 /// A table and an id.
 type RowName<'a> = (&'a str, String);
@@ -28,7 +34,8 @@ struct Reference<'a> {
 #[derive(Default)]
 pub(super) struct Dependents<'a> {
     cascaded: Vec<RowName<'a>>,
-    cleared: Vec<Reference<'a>>,
+    /// By row, the fields to clear, each with the id that it loses.
+    cleared: BTreeMap<RowName<'a>, Vec<(&'a str, String)>>,
 }
 
 /// The table that a field refers to, directly or through the items of a list.
@@ -43,12 +50,13 @@ pub(crate) fn target<'a>(table: &'a Table, field: &str) -> Option<&'a str> {
     }
 }
 
-/// The name of an index that finds rows by a field.
+/// The name of an index that finds rows by a field, if possible with one entry for each row.
 pub(crate) fn index_on<'a>(table: &'a Table, field: &str) -> Option<&'a str> {
-    let found = table.indexes.iter().find(|(_, index)| {
+    let found = table.indexes.iter().filter(|(_, index)| {
         index.search.is_none() && index.on.first().is_some_and(|first| first == field)
     });
-    found.map(|(name, _)| name.as_str())
+    let best = found.min_by_key(|(_, index)| table.lists_in(index));
+    best.map(|(name, _)| name.as_str())
 }
 
 impl Transaction {
@@ -71,10 +79,14 @@ impl Transaction {
                 match rule {
                     OnDelete::Cascade if deleted.insert(reference.row.clone()) => {
                         pending.push(reference.row.clone());
+                        found.cleared.remove(&reference.row);
                         found.cascaded.push(reference.row);
                     }
-                    OnDelete::Cascade => {}
-                    OnDelete::Clear => found.cleared.push(reference),
+                    OnDelete::Clear if !deleted.contains(&reference.row) => {
+                        let fields = found.cleared.entry(reference.row).or_default();
+                        fields.push((reference.field, reference.deleted.1));
+                    }
+                    OnDelete::Cascade | OnDelete::Clear => {}
                     OnDelete::Restrict => restricting.push(reference),
                 }
             }
@@ -88,7 +100,6 @@ impl Transaction {
                 kept.row.0, kept.field, kept.deleted.0
             )));
         }
-        found.cleared.retain(|one| !deleted.contains(&one.row));
         Ok(found)
     }
 
@@ -120,29 +131,49 @@ impl Transaction {
                 let index = index_on(table, field).ok_or_else(|| damaged(name, "?"))?;
                 let mut prefix = record::index_prefix(name, deployment.stored_index(name, index));
                 codec::push_text(&mut prefix, &parent.1);
-                let (range, most) = (KeyRange::of_prefix(&prefix), self.limits.rows_written + 1);
-                self.scan(
-                    Space::Index,
-                    &range,
-                    Direction::Forward,
-                    most,
-                    &mut |key, _| {
-                        let reference = |id: &str| Reference {
-                            row: (name, id.to_owned()),
-                            field,
-                            deleted: parent.clone(),
-                        };
-                        found.extend(record::id_of_index_key(key).map(|id| (reference(id), *rule)));
-                        true
-                    },
-                )?;
+                let ids = self.indexed_rows(&prefix)?;
                 // A scan that stops at its limit has not seen every reference.
-                if found.len() as u64 >= most && *rule != OnDelete::Restrict {
-                    self.check_cascade(parent.0, found.len())?;
+                if ids.len() as u64 > self.limits.rows_written && *rule != OnDelete::Restrict {
+                    self.check_cascade(parent.0, ids.len())?;
                 }
+                let reference = |id| Reference {
+                    row: (name, id),
+                    field,
+                    deleted: parent.clone(),
+                };
+                found.extend(ids.into_iter().map(|id| (reference(id), *rule)));
             }
         }
         Ok(found)
+    }
+
+    /// The ids of the rows with index entries under a prefix, until they are more than a call may
+    /// write. An index on a list has several entries for a row, which count as one read.
+    fn indexed_rows(&mut self, prefix: &[u8]) -> Result<BTreeSet<String>> {
+        let mut range = KeyRange::of_prefix(prefix);
+        let mut ids = BTreeSet::new();
+        while ids.len() as u64 <= self.limits.rows_written {
+            let known = ids.len();
+            let mut entries = 0;
+            let mut last = None;
+            let mut visit = |key: &[u8], _: &[u8]| {
+                ids.extend(record::id_of_index_key(key).map(str::to_owned));
+                entries += 1;
+                last = (entries == ENTRIES_AT_ONCE).then(|| key.to_vec());
+                true
+            };
+            self.scan(
+                Space::Index,
+                &range,
+                Direction::Forward,
+                ENTRIES_AT_ONCE,
+                &mut visit,
+            )?;
+            self.cost.rows_read -= entries - (ids.len() - known) as u64;
+            let Some(last) = last else { break };
+            range.from = Bound::Excluded(last);
+        }
+        Ok(ids)
     }
 
     /// Deletes and clears the rows. A failure ends the call, because the deletion has begun.
@@ -166,18 +197,14 @@ impl Transaction {
             let old = self.row(table, &id)?.ok_or_else(|| damaged(table, &id))?;
             self.write(deployment, table, &id, Some(old), None)?;
         }
-        for Reference {
-            row,
-            field,
-            deleted,
-        } in dependents.cleared
-        {
-            let (table, id) = row;
+        for ((table, id), fields) in dependents.cleared {
             let old = self.row(table, &id)?.ok_or_else(|| damaged(table, &id))?;
             let mut new = old.clone();
-            match new.get_mut(field) {
-                Some(Value::Array(items)) => items.retain(|item| *item != deleted.1),
-                _ => drop(new.shift_remove(field)),
+            for (field, deleted) in fields {
+                match new.get_mut(field) {
+                    Some(Value::Array(items)) => items.retain(|item| *item != deleted),
+                    _ => drop(new.shift_remove(field)),
+                }
             }
             self.write(deployment, table, &id, Some(old), Some(new))?;
         }

@@ -96,6 +96,10 @@ pub(super) async fn mutation(
     };
     let (mut faults, deadline) = (0, group.now() + PATIENCE);
     loop {
+        faults = match context.key_number(&partition, &key, faults) {
+            Ok(number) => number,
+            Err(problem) => return Ok(Err(problem)),
+        };
         let key = format!("{key}.{faults}");
         let sent = sender.mutate(&partition, (&call.name, &key), call.args.clone());
         let (result, is_old) = match sent.await {

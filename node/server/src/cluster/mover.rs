@@ -6,7 +6,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use flower_api::{GroupId, features::FeatureLevel, partitions::code};
+use flower_api::{GroupId, partitions::code};
 use flower_engine::partition::{
     Change, Command, Partition, Records,
     catalog::{List, State, Tenancy},
@@ -179,13 +179,7 @@ impl Move<'_> {
     }
 
     async fn send(&mut self, batch: Records) -> Result<()> {
-        // At this level, any record may be one that the previous release would misread.
-        if self.cluster.group.consensus.me().feature_level() >= FeatureLevel::WORKFLOWS {
-            self.cluster
-                .run_in(self.to, Command::EnableWorkflows, self.deadline())
-                .await?;
-        } else if batch.has_tenant_operations() {
-            let enable = Command::EnableTenantOperations;
+        if let Some(enable) = Command::enabling(batch.feature_level()) {
             self.cluster
                 .run_in(self.to, enable, self.deadline())
                 .await?;

@@ -7,7 +7,10 @@ use flower_api::{
     admin::Done,
     partitions::{GroupAddresses, MAX_GROUPS, SetGroups, code},
 };
-use flower_engine::partition::{self, Command, catalog, removal};
+use flower_engine::{
+    deploy,
+    partition::{self, Command, catalog, removal},
+};
 use futures::future::join_all;
 use http::uri::Authority;
 
@@ -203,13 +206,10 @@ impl Registrar<'_> {
         drop(view);
         // An older release would accept the bundle, and then fail to run it.
         for bundle in &bundles {
-            let level = flower_engine::deploy::feature_level(bundle);
-            let enable = match self.group.stored(level)? {
-                flower_api::features::FeatureLevel::WORKFLOWS => Command::EnableWorkflows,
-                flower_api::features::FeatureLevel::TENANTS => Command::EnableTenantOperations,
-                _ => continue,
-            };
-            self.cluster.run_in(group, enable, deadline).await?;
+            let level = self.group.stored(deploy::feature_level(bundle))?;
+            if let Some(enable) = Command::enabling(level) {
+                self.cluster.run_in(group, enable, deadline).await?;
+            }
         }
         self.cluster
             .run_in(group, Command::Configure(config, bundles), deadline)

@@ -5,21 +5,19 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use anyhow::{Context, ensure};
 use bytes::Bytes;
 use flower_api::{
     PartitionId, admin,
     backup::{Job, Phase},
-    jobs::Kind,
     partitions::{PartitionRestore, RestorePartition, RestorePhase},
     wire::{self, Problem, ReadClass},
 };
 use flower_engine::{
-    View, deploy, jobs,
+    View, ViewError,
     partition::{
         Command, Partition,
         catalog::State,
-        restore::{self, Batch, Change, Record},
+        restore::{self, Batch, Change, Record, overdue_jobs},
     },
 };
 use parking_lot::Mutex;
@@ -57,6 +55,8 @@ pub(super) struct Restorer {
 }
 
 type Key = (Partition, String, String);
+/// Reads the batch after a key from an archived group. The number is the present time.
+type BatchReader = fn(&dyn View, &Partition, &[u8], u64) -> std::result::Result<Batch, ViewError>;
 
 impl Restorer {
     pub fn new(group: Arc<Group>, backups: Arc<Backups>) -> Self {
@@ -254,22 +254,29 @@ impl Restorer {
         let mut warnings = env.run_on(LaneId::Backup, check).await??;
         warnings.extend_from_slice(&archived.restored.warnings);
         step(Change::Begin(source(call))).await?;
-        let (mut after, mut batches) = (Bytes::new(), 0);
-        loop {
-            let (from, name) = (archived.clone(), partition.clone());
-            let read = move || Batch::read(from.state.view(), &name, &after);
-            let mut batch = env.run_on(LaneId::Backup, read).await??;
-            let Some(last) = batch.last() else { break };
-            after = last;
-            for timer in &call.without_timers {
-                batch.omit_timer(timer);
+        let mut batches = 0;
+        let readers: [BatchReader; 2] = [
+            |group, partition, after, _| Batch::read(group, partition, after),
+            Batch::job_receipts,
+        ];
+        for reader in readers {
+            let mut after = Bytes::new();
+            loop {
+                let (from, name) = (archived.clone(), partition.clone());
+                let read = move || reader(from.state.view(), &name, &after, now_ms);
+                let mut batch = env.run_on(LaneId::Backup, read).await??;
+                let Some(last) = batch.last() else { break };
+                after = last;
+                for timer in &call.without_timers {
+                    batch.omit_timer(timer);
+                }
+                if let Err(problem) = step(Change::Stage(batches, batch)).await {
+                    // A full volume is the likeliest cause, so the partial copy must not stay.
+                    let _ = step(Change::Discard).await;
+                    return Err(problem.into());
+                }
+                batches += 1;
             }
-            if let Err(problem) = step(Change::Stage(batches, batch)).await {
-                // A full volume is the likeliest cause, so the partial copy must not stay.
-                let _ = step(Change::Discard).await;
-                return Err(problem.into());
-            }
-            batches += 1;
         }
         let seal = Change::Seal {
             batches,
@@ -347,25 +354,13 @@ fn describe(partition: &Partition, id: &str, record: &Record, state: &State) -> 
     }
 }
 
-/// Fails unless the `omitted` timers exist. Returns a warning for each other one that is overdue.
+/// Fails unless the `omitted` jobs exist. Returns a warning for each other one that is overdue.
 fn check_timers(view: &dyn View, omitted: &[String], now_ms: u64) -> anyhow::Result<Vec<String>> {
-    let mut timers = match deploy::current(view).context("cannot read the archived application")? {
-        Some(deployment) => jobs::summaries(view, &deployment, now_ms)?,
-        None => Vec::new(),
-    };
-    timers.retain(|one| one.declaration.kind == Kind::Timer);
-    for name in omitted {
-        let exists = timers.iter().any(|one| one.name == *name);
-        ensure!(
-            exists,
-            "the application had no timer '{name:.128}' at that time"
-        );
-    }
-    timers.retain(|one| one.overdue_ms > 0 && !omitted.contains(&one.name));
-    let warnings = timers.iter().map(|one| {
+    let overdue = overdue_jobs(view, omitted, now_ms)?.map_err(anyhow::Error::msg)?;
+    let warnings = overdue.iter().map(|job| {
         format!(
-            "timer '{}' was overdue ({} pending) and ran again; to prevent that, restore without it",
-            one.name, one.pending
+            "{} '{}' was overdue ({} pending) and runs again; to prevent that, restore without it",
+            job.kind, job.name, job.pending
         )
     });
     Ok(warnings.collect())

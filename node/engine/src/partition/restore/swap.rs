@@ -2,25 +2,33 @@
 //!
 //! A slot's keys are `spare\0`, the slot's number, and a flat key: the number of a space and a key
 //! without the partition's prefix. Receipts are never exchanged, so a mutation that a restore has
-//! rolled back does not run again when its client retries it.
+//! rolled back does not run again when its client retries it. A copy can only add receipts, for
+//! its own jobs.
 
 use std::ops::Bound;
 
 use bytes::Bytes;
-use flower_api::jobs::Kind;
+use flower_api::{features::FeatureLevel, jobs::Kind};
 use serde::{Deserialize, Serialize};
 
-use super::{KEY, Record, Spare};
+use super::{KEY, Record, Rollbacks, Spare, rollbacks::ACTION_SUBJECT};
 use crate::{
     Direction, Space, View, ViewError, Write,
-    data::{jobs::table_name, key::meta, partition::Partition},
-    deploy::layout,
+    data::{
+        codec,
+        jobs::{cron_key, table_name},
+        key::meta,
+        partition::Partition,
+        record,
+    },
+    deploy::{self, layout, walk},
     partition::{
         canary, catalog,
         command::Step,
         quota,
-        records::{BATCH_BYTES, BATCH_KEYS},
+        records::{BATCH_BYTES, BATCH_KEYS, bundle_feature_level, row_feature_level},
     },
+    txn::receipt::Receipt,
 };
 
 const SPARE_START: &[u8] = b"spare\0";
@@ -73,22 +81,71 @@ impl Batch {
         Ok(batch)
     }
 
+    /// Like [`Self::read`], for the receipts that the partition's unfinished actions may have left.
+    /// Those may have expired since, so their retention period starts again at `now_ms`.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn job_receipts(
+        group: &dyn View,
+        partition: &Partition,
+        after: &[u8],
+        now_ms: u64,
+    ) -> Result<Self, ViewError> {
+        let view = partition.within(group);
+        let mut batch = Self::default();
+        let Some(oldest) = oldest_action(&view)? else {
+            return Ok(batch);
+        };
+        let rollbacks = Rollbacks::of(&view)?;
+        let subject = [ACTION_SUBJECT.as_bytes(), b"\0"].concat();
+        // The keys of jobs hold no time, so their receipts are adjacent.
+        let start = partition.prefixed(Space::Receipts, &subject);
+        let end = codec::after_prefix(&start).unwrap_or_default();
+        let (prefix, _) = start.split_at(start.len() - subject.len());
+        let from = [prefix, after.get(1..).unwrap_or(&subject)].concat();
+        let mut result = Ok(());
+        scan(group, Space::Receipts, [&from, &end], &mut |key, value| {
+            result = Receipt::decode(value).map(|mut receipt| {
+                let is_later = codec::mint_id(receipt.revision, 0).is_some_and(|id| id > oldest);
+                if is_later && !rollbacks.covers(receipt.revision) {
+                    receipt.until_ms += now_ms.saturating_sub(receipt.created_ms);
+                    let flat = [&[Space::Receipts as u8], &key[prefix.len()..]].concat();
+                    batch.push(flat, receipt.encode());
+                }
+            });
+            result.is_ok() && !batch.is_full()
+        })?;
+        result.map(|()| batch)
+    }
+
+    /// The highest feature level of its records.
+    pub(crate) fn feature_level(&self) -> FeatureLevel {
+        let levels = self.records.iter();
+        let levels = levels.map(|(flat, value)| flat_feature_level(flat, value));
+        levels.max().unwrap_or_default()
+    }
+
     /// The last flat key.
     pub fn last(&self) -> Option<Bytes> {
         self.records.last().map(|(key, _)| key.clone())
     }
 
-    /// Removes the jobs of a timer, with their index entries and counts.
+    /// Removes the jobs of a timer or an action, with their index entries and counts, or the next
+    /// run of a cron schedule.
     pub fn omit_timer(&mut self, name: &str) {
-        let table = table_name(Kind::Timer, name);
-        let prefixes = [
-            (Space::Meta, meta::JOB_COUNTS),
-            (Space::Data, b""),
-            (Space::Index, b""),
-        ]
-        .map(|(space, start)| [&[space as u8], start, table.as_bytes(), b"\0"].concat());
-        self.records
-            .retain(|(key, _)| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
+        let cron = [&[Space::Meta as u8], &cron_key(name)[..]].concat();
+        self.records.retain(|(key, _)| *key != cron);
+        for table in [Kind::Timer, Kind::Queue].map(|kind| table_name(kind, name)) {
+            let prefixes = [
+                (Space::Meta, meta::JOB_COUNTS),
+                (Space::Data, b""),
+                (Space::Index, b""),
+            ]
+            .map(|(space, start)| [&[space as u8], start, table.as_bytes(), b"\0"].concat());
+            self.records
+                .retain(|(key, _)| !prefixes.iter().any(|prefix| key.starts_with(prefix)));
+        }
     }
 
     fn add_live(
@@ -137,6 +194,43 @@ impl Batch {
     fn is_full(&self) -> bool {
         self.bytes >= BATCH_BYTES || self.records.len() >= BATCH_KEYS
     }
+}
+
+/// The id of the oldest pending or failed job of any action.
+fn oldest_action(view: &dyn View) -> Result<Option<String>, ViewError> {
+    let deployment = deploy::current(view)?;
+    let mut ids = Vec::new();
+    for name in deployment
+        .iter()
+        .flat_map(|app| app.manifest.actions.keys())
+    {
+        let first = walk::rows(view, &table_name(Kind::Queue, name), &[], 1)?.found;
+        let id = first
+            .first()
+            .and_then(|(key, _)| record::id_of_row_key(key));
+        ids.extend(id.map(str::to_owned));
+    }
+    Ok(ids.into_iter().min())
+}
+
+/// The feature level of a record with a flat key.
+fn flat_feature_level(flat: &[u8], value: &[u8]) -> FeatureLevel {
+    match flat.first().and_then(|number| Space::from_number(*number)) {
+        Some(Space::Data) => row_feature_level(&flat[1..], value),
+        Some(Space::Deploy) => {
+            let both = catalog::decode::<(Bytes, Option<Bytes>)>(value).ok();
+            let bundle = both.and_then(|(_, bundle)| bundle);
+            bundle.map_or(FeatureLevel::BASE, |bundle| bundle_feature_level(&bundle))
+        }
+        _ => FeatureLevel::BASE,
+    }
+}
+
+/// Like [`flat_feature_level`], for a key of a partition's metadata that may be in a slot.
+pub(in crate::partition) fn spare_feature_level(key: &[u8], value: &[u8]) -> FeatureLevel {
+    let slotted = key.strip_prefix(SPARE_START);
+    let flat = slotted.and_then(|rest| rest.get(size_of::<u64>()..));
+    flat_feature_level(flat.unwrap_or_default(), value)
 }
 
 /// Visits the records strictly between two keys.

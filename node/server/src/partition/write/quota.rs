@@ -8,6 +8,7 @@ use std::{slice, sync::Arc};
 use flower_api::{partitions::code, wire::Problem};
 use flower_engine::{
     Patch, View, ViewError,
+    jobs::migration,
     partition::{Partition, quota},
     sequencer::{Command, Prepared},
 };
@@ -26,18 +27,19 @@ pub(super) struct StorageCheck {
 }
 
 impl StorageCheck {
-    /// `None` if no quota applies to `work`. Backfills and moves are exempt, so that one tenant
-    /// cannot hold up the cluster's administration.
+    /// `None` if no quota applies to `work`. Backfills, migrations and moves are exempt, so that
+    /// one tenant cannot hold up the cluster's administration.
     pub fn of(
         work: &Command,
         applied: &Arc<StateView>,
         pending: &[Arc<Patch>],
         meters: &Meters,
     ) -> Option<Self> {
-        let limited = matches!(
-            work.inner(),
-            Command::Mutate(_) | Command::Fire(_) | Command::Import(_)
-        );
+        let limited = match work.inner() {
+            Command::Mutate(_) | Command::Import(_) => true,
+            Command::Fire(due) => migration::name_of(due).is_none(),
+            _ => false,
+        };
         (limited && work.partition() != Partition::ROOT.name()).then(|| Self {
             applied: applied.clone(),
             pending: pending.to_vec(),

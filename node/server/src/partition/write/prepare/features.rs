@@ -21,8 +21,13 @@ pub(super) fn gate(
     prepared: Prepared,
 ) -> Result<Prepared, ViewError> {
     let level = work.feature_level();
-    let needs_level = matches!(prepared, Prepared::Commit { .. })
-        || matches!(work, Command::Partitions(command) if matches!(**command, EnableTenantOperations | EnableWorkflows));
+    let only_enables = match work {
+        Command::Partitions(command) => {
+            matches!(**command, EnableTenantOperations | EnableWorkflows)
+        }
+        _ => false,
+    };
+    let needs_level = only_enables || matches!(prepared, Prepared::Commit { .. });
     if !needs_level || is_enabled(view, level)? {
         return Ok(prepared);
     }

@@ -1,0 +1,73 @@
+//! Keeps the mutations of a job exactly once across restores of its partition.
+
+use flower_api::{Revision, wire::Problem};
+use flower_engine::partition::{Partition, restore::Rollbacks};
+
+use super::{Actions, requests::Context};
+use crate::group::Group;
+
+impl Context {
+    /// The number, `first` or higher, that completes the idempotency key of a mutation in `target`.
+    /// A job passes over the calls that a restore of its own partition has rolled back.
+    pub(super) fn key_number(
+        &self,
+        target: &Partition,
+        key: &str,
+        first: usize,
+    ) -> Result<usize, Box<Problem>> {
+        if self.call.job.is_none() || *target != self.call.partition || target.is_root() {
+            return Ok(first);
+        }
+        let group = &self.actions.node.group;
+        let view = target.view(group.consensus.view());
+        let rollbacks = group.stored(Rollbacks::of(&*view))?;
+        let prefix = format!("{key}.").parse()?;
+        group.stored(rollbacks.job_key_number(&*view, &prefix, first))
+    }
+}
+
+impl Actions {
+    /// Whether a partition of this group has ever been restored.
+    pub(super) fn has_been_restored(&self, partition: &Partition) -> bool {
+        last_restore(&self.node.group, partition).is_some()
+    }
+
+    /// Returns once an attempt must stop, because its partition was restored after the revision of
+    /// its lease. It also stops if a partition that `was_restored` before leaves the group, because
+    /// [`Context::key_number`] reads this node's state.
+    pub(super) async fn interrupted_by_restore(
+        &self,
+        partition: &Partition,
+        leased_at: Option<u64>,
+        was_restored: bool,
+    ) {
+        let group = &self.node.group;
+        let mut changes = group.consensus.deployments();
+        let mut applied = group.consensus.applied();
+        while !partition.is_root() {
+            let index = *changes.borrow_and_update();
+            let is_applied = applied
+                .wait_for(|at| at.position.map_or(0, |position| position.index) >= index)
+                .await
+                .is_ok();
+            let has_left = was_restored && !is_served(group, partition);
+            if has_left || last_restore(group, partition) > leased_at.map(Revision) {
+                return;
+            }
+            if !is_applied || changes.changed().await.is_err() {
+                break;
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+fn last_restore(group: &Group, partition: &Partition) -> Option<Revision> {
+    let rollbacks = Rollbacks::of(&partition.within(&*group.consensus.view()));
+    group.stored(rollbacks).ok()?.latest()
+}
+
+fn is_served(group: &Group, partition: &Partition) -> bool {
+    let refusal = partition.refusal(&*group.consensus.view());
+    matches!(group.stored(refusal), Ok(None))
+}
