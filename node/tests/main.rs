@@ -7,6 +7,7 @@ mod cli;
 mod client;
 mod common;
 mod copied;
+mod damage;
 mod explain;
 mod export;
 mod group;

@@ -58,6 +58,8 @@ pub mod path {
     pub const CATCH_UP: &str = "/v1/admin/catch-up";
     /// Schedules a compaction for the node's next start.
     pub const COMPACT: &str = "/v1/admin/compact";
+    /// Starts a scrub of the node's state file.
+    pub const SCRUB: &str = "/v1/admin/scrub";
     /// Changes the node's snapshot bandwidth limit.
     pub const TUNE: &str = "/v1/admin/tune";
     /// POST.
@@ -372,6 +374,14 @@ pub trait AdminApi: Send + Sync {
     /// Schedules a compaction for the node's next start.
     async fn compact(&self, at: &Endpoint, _call: &Compact) -> Result<Done, AdminError> {
         Err(unsupported(at, path::COMPACT))
+    }
+    /// Starts a scrub of the node's state file. Its report shows the result.
+    async fn scrub(
+        &self,
+        at: &Endpoint,
+        _call: &crate::integrity::Scrub,
+    ) -> Result<Done, AdminError> {
+        Err(unsupported(at, path::SCRUB))
     }
     /// Changes the node's snapshot bandwidth limit until it restarts.
     async fn tune(&self, at: &Endpoint, _call: &Tune) -> Result<Done, AdminError> {

@@ -77,7 +77,7 @@ impl StorageFormat {
 pub struct Resources {
     /// The state file's format; absent while it is empty.
     pub storage_format: Option<StorageFormat>,
-    /// Whether `FLOWER_STORAGE_FORMAT` demands the other format.
+    /// Whether `FLOWER_STORAGE_FORMAT` or `FLOWER_STORAGE_CHECKSUMS` demands another kind of file.
     pub conversion_pending: bool,
     /// The lowest memory limit that the node can take without a restart.
     pub min_memory_bytes: Option<u64>,

@@ -191,6 +191,9 @@ pub struct End {
     pub counts: Counts,
     /// SHA-256 of all bytes before this line, hex.
     pub sha256: String,
+    /// The ranges of keys that a salvage left out because they are unreadable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<String>,
 }
 
 /// Reports that an export was aborted.

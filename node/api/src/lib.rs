@@ -14,6 +14,7 @@ pub mod explain;
 pub mod export;
 pub mod features;
 pub mod ids;
+pub mod integrity;
 pub mod jobs;
 pub mod limits;
 pub mod logs;

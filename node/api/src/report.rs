@@ -394,6 +394,9 @@ pub struct Report {
     /// The storage format and memory-dependent limits; absent before version 0.2.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<crate::capacity::Resources>,
+    /// Page checksums, scrubs and damage; absent before version 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub integrity: Option<crate::integrity::Integrity>,
 }
 
 /// The feature levels that decide whether a node can be rolled back.
@@ -435,6 +438,7 @@ impl Report {
             tls: None,
             feature_levels: None,
             resources: None,
+            integrity: None,
         }
     }
 }

@@ -202,6 +202,13 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
     async fn compact(&self, at: &Endpoint, call: &Compact) -> Result<Done, AdminError> {
         tell(self, at, path::COMPACT, Patience::Change, call).await
     }
+    async fn scrub(
+        &self,
+        at: &Endpoint,
+        call: &crate::integrity::Scrub,
+    ) -> Result<Done, AdminError> {
+        tell(self, at, path::SCRUB, Patience::Change, call).await
+    }
     async fn tune(&self, at: &Endpoint, call: &Tune) -> Result<Done, AdminError> {
         tell(self, at, path::TUNE, Patience::Change, call).await
     }

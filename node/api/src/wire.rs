@@ -127,6 +127,7 @@ pub mod code {
     pub const NO_QUORUM: &str = "no-quorum";
     pub const NOT_READY: &str = "not-ready";
     pub const STORAGE_FULL: &str = "storage-full";
+    pub const STORAGE_DAMAGED: &str = "storage-damaged";
     pub const TIMEOUT: &str = "timeout";
     pub const DERIVED_REJECTED: &str = "derived-rejected";
     pub const DERIVED_CYCLE: &str = "derived-cycle";

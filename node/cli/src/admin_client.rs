@@ -161,8 +161,18 @@ impl AdminClient {
         cells: bool,
         read: ReadClass,
     ) -> Result<Chunks, AdminError> {
+        self.export_with(at, &format!("cells={cells}"), read).await
+    }
+
+    /// Like [`Self::export`], with these query parameters.
+    pub(crate) async fn export_with(
+        &self,
+        at: &Endpoint,
+        parameters: &str,
+        read: ReadClass,
+    ) -> Result<Chunks, AdminError> {
         let read = read.to_string().replace(' ', "").replace(';', "%3B");
-        let path = format!("{}?cells={cells}&read={read}", self.path(path::EXPORT));
+        let path = format!("{}?{parameters}&read={read}", self.path(path::EXPORT));
         let api = self.api(at)?;
         let opened = api.open(Method::GET, &path, &[], Bytes::new(), LONG_LIMIT);
         match opened.await.map_err(|why| unreachable(at, why))? {

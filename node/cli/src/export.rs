@@ -11,7 +11,7 @@ use std::{
 
 use clap::Args;
 use flower_api::{
-    admin::AdminError,
+    admin::{AdminApi, AdminError},
     export::{Counts, Header},
     wire::ReadClass,
 };
@@ -34,6 +34,9 @@ pub(super) struct ExportArgs {
     /// Include materialized derived values for verification; an import ignores them.
     #[arg(long)]
     cells: bool,
+    /// Export what is still readable from a damaged state file, and list what is not.
+    #[arg(long, conflicts_with = "table")]
+    salvage: bool,
     /// Read class: fresh, local, 'bounded; ms=AGE' or 'session; min=REVISION'. Use 'local' if the
     /// cluster has no leader.
     #[arg(long, value_name = "CLASS", default_value = "fresh")]
@@ -53,6 +56,8 @@ pub(super) struct Summary<'a> {
     counts: Counts,
     bytes: u64,
     sha256: &'a str,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    skipped: &'a [String],
 }
 
 impl<'a> Summary<'a> {
@@ -63,6 +68,7 @@ impl<'a> Summary<'a> {
             counts: whole.end.counts,
             bytes: whole.bytes,
             sha256: &whole.end.sha256,
+            skipped: &whole.end.skipped,
         }
     }
 
@@ -101,7 +107,10 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
     let (client, at) = args.at.client()?;
     let stdout = args.file == Path::new("-");
     let mut out = Target::open(&args.file, stdout)?;
-    let opening = client.export(&at, args.cells, args.read);
+    // Older nodes refuse a parameter that they do not know.
+    let salvage = if args.salvage { "&salvage=true" } else { "" };
+    let parameters = format!("cells={}{salvage}", args.cells);
+    let opening = client.export_with(&at, &parameters, args.read);
     let mut chunks = showing("requesting the export", opening).await?;
     let mut check = Check::default();
     let bar = ProgressBar::new_spinner().with_style(style());
@@ -122,6 +131,17 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
     bar.finish_and_clear();
     let whole = check.finish().map_err(|why| broken(&why))?;
     out.keep().map_err(unwritten)?;
+    for gap in &whole.end.skipped {
+        eprintln!("warning: left out unreadable records of table {gap}");
+    }
+    if args.salvage {
+        let report = client.report(&at).await?;
+        if (report.integrity).is_some_and(|one| one.damage.is_some() && !one.checksums) {
+            eprintln!(
+                "warning: the damaged file has no page checksums, so any exported value may be wrong"
+            );
+        }
+    }
     match stdout {
         // Standard output holds the export itself.
         true => Ok(()),
@@ -135,7 +155,12 @@ pub(super) fn style() -> ProgressStyle {
 }
 
 fn broken(why: &str) -> Failure {
-    Failure::here(format!("the export is incomplete: {why}; try again"))
+    let advice = if why.contains("--salvage") {
+        ""
+    } else {
+        "; try again"
+    };
+    Failure::here(format!("the export is incomplete: {why}{advice}"))
 }
 
 /// An export's destination. A file is written under a temporary name until it is complete.

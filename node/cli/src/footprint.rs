@@ -101,9 +101,11 @@ fn outlook(report: &Report) -> String {
         .map(|bytes| format!("\nRecommended memory limit: {}.", print::bytes(bytes)));
     let format = report.resources.and_then(|resources| {
         let format = resources.storage_format?.name();
+        let has_checksums = report.integrity.as_ref().is_some_and(|one| one.checksums);
+        let checksums = if has_checksums { "with" } else { "without" };
         Some(match resources.conversion_pending {
-            true => format!("\nThe state file is still {format}; convert it with `flower compact` and a restart."),
-            false => format!("\nThe state file is {format}."),
+            true => format!("\nThe state file is still {format}, {checksums} page checksums; convert it with `flower compact` and a restart."),
+            false => format!("\nThe state file is {format}, {checksums} page checksums."),
         })
     });
     format.into_iter().chain(disk).chain(memory).collect()

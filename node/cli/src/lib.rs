@@ -40,6 +40,7 @@ mod print;
 mod progress;
 mod recover;
 mod restore;
+mod scrub;
 mod status;
 mod target;
 mod token;
@@ -169,6 +170,10 @@ enum Command {
     /// Compaction returns the space of deleted rows to the file system. Restart one node at a time.
     /// On Kubernetes, the operator does this automatically.
     Compact(StatusArgs),
+    /// Check every record of a node's state file now, and exit with 1 if it is damaged.
+    ///
+    /// Each node also does this slowly in the background, after it starts and then once a day.
+    Scrub(StatusArgs),
     /// Run benchmarks with `flower-bench`, which must be built from source.
     Bench(bench::BenchArgs),
     /// Print a shell completion script.
@@ -253,6 +258,7 @@ pub fn run() -> ExitCode {
         Command::Footprint(args) => block_on(footprint::footprint(args.at, output)),
         Command::Recover(args) => block_on(recover::recover(args, output)),
         Command::Compact(args) => block_on(compact::compact(args.at, output)),
+        Command::Scrub(args) => block_on(scrub::scrub(args.at, output)),
         Command::Fork(args) => block_on(fork::fork(args.at, output)),
         Command::PrepareStop(args) => block_on(deploy::prepare_stop(args.at, output)),
     };

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use flower_api::{
     MemberId,
     admin::{AdminApi, AdminError, Endpoint},
+    integrity,
     report::{FollowerLag, Lifecycle, Report, Role},
 };
 use serde::Serialize;
@@ -61,7 +62,7 @@ struct Status {
     formed: bool,
     deployment: Option<String>,
     members: Vec<Row>,
-    /// TLS and backup errors of the members that responded.
+    /// Storage, TLS and backup errors of the members that responded.
     warnings: Vec<String>,
     /// The report of the node that was asked.
     report: Report,
@@ -155,6 +156,9 @@ fn state(
         Some(Ok(report)) if report.role == Role::Leader && !report.quorum_lease => {
             "no quorum: writes are unavailable".to_owned()
         }
+        Some(Ok(report)) if report.ready && report.damage().is_some() => {
+            "serving from a damaged state file".to_owned()
+        }
         Some(Ok(report)) if report.ready => "ready".to_owned(),
         Some(Ok(report)) => report
             .not_ready
@@ -191,6 +195,7 @@ fn warnings(report: &Report) -> impl Iterator<Item = String> {
     let (tls, backup) = (report.tls.as_ref(), report.backup.as_ref());
     let drill = backup.and_then(|backup| backup.last_drill.as_ref());
     let errors = [
+        ("storage", report.damage().map(|damage| &damage.why)),
         ("TLS", tls.and_then(|tls| tls.error.as_ref())),
         ("backup", backup.and_then(|backup| backup.error.as_ref())),
         (
@@ -209,6 +214,9 @@ fn warnings(report: &Report) -> impl Iterator<Item = String> {
 async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status {
     let responses = fetch_reports(client, &queried, at).await;
     let members = rows(&queried, &responses);
+    let reports: Vec<&Report> = responses.values().flatten().collect();
+    let errors = reports.iter().flat_map(|report| warnings(report));
+    let warnings = errors.chain(integrity::divergence(&reports)).collect();
     Status {
         cluster: queried.identity.cluster.as_ref().map(ToString::to_string),
         group: queried.identity.group.0,
@@ -218,7 +226,7 @@ async fn gather(client: &AdminClient, queried: Report, at: &Endpoint) -> Status 
         formed: queried.formed,
         deployment: queried.deployment.as_ref().map(|d| d.hash.clone()),
         members,
-        warnings: responses.values().flatten().flat_map(warnings).collect(),
+        warnings,
         report: queried,
         other_groups: Vec::new(),
     }

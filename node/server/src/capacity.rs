@@ -153,11 +153,13 @@ impl Monitor {
     pub(crate) fn resources(&self) -> Resources {
         let view = self.group.consensus.view();
         let storage_format = view.storage_format();
-        let formats = storage_format.zip(self.group.env.disk.storage_format());
         let sizing = self.sizing.lock();
         Resources {
             storage_format,
-            conversion_pending: formats.is_some_and(|(actual, wanted)| actual != wanted),
+            conversion_pending: flower_store::compaction::needs_conversion(
+                &*self.group.env.disk,
+                &view,
+            ),
             min_memory_bytes: (sizing.policy.zip(sizing.plan))
                 .map(|(policy, plan)| policy.min_limit(&plan)),
             watch_limit: self.watches.limit(),

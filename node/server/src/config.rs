@@ -28,7 +28,7 @@ pub use cors::CorsOrigins;
 pub use environment::{CLI_VARIABLES, unknown_variables};
 pub use given::Given;
 use given::Source;
-pub use options::{AppOptions, Options, WriteOptions, storage_format};
+pub use options::{AppOptions, Options, WriteOptions, storage_checksums, storage_format};
 pub use serve::ServeSettings;
 pub use table::{SETTINGS, Setting};
 pub use users::{JwtSettings, KeySource, ProviderOptions, UserSettings};
@@ -202,6 +202,7 @@ impl Config {
         WriteOptions::read(&mut read);
         AppOptions::read(&mut read);
         options::read_storage_format(&mut read);
+        options::read_storage_checksums(&mut read);
         read.finish(config)
     }
 }

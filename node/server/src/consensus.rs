@@ -4,6 +4,7 @@
 
 mod clock;
 mod contact;
+mod damage;
 mod failover;
 mod fence;
 mod leadership;
@@ -92,6 +93,7 @@ struct Inner {
     changing: tokio::sync::Mutex<()>,
     /// See [`Consensus::hangs`].
     hangs: AtomicBool,
+    integrity: Arc<damage::Monitor>,
     listening: std::net::SocketAddr,
 }
 
@@ -160,7 +162,10 @@ impl Consensus {
             .map_err(|e| Fatal::new(format!("consensus cannot start: {e}")))?;
         links.contacts().begin(&raft);
         let clock = clock::AgreedClock::new(env);
+        let integrity = Arc::<damage::Monitor>::default();
         let server = Server {
+            integrity: integrity.clone(),
+            state: state.clone(),
             clock: clock.clone(),
             env: env.clone(),
             raft: raft.clone(),
@@ -197,6 +202,7 @@ impl Consensus {
             proposing: tokio::sync::Mutex::new(()),
             changing: tokio::sync::Mutex::new(()),
             hangs: AtomicBool::new(false),
+            integrity,
             listening,
         }));
         opened.spawn_monitors();
@@ -206,6 +212,12 @@ impl Consensus {
     fn spawn_monitors(&self) {
         let tasks = &self.0.env.tasks;
         tasks.spawn("clocks", clock::compare(self.clone()));
+        let scrubs = self.0.integrity.scrubs.clone();
+        tasks.spawn(
+            "scrubs",
+            scrubs.run(self.0.env.clone(), self.0.state.clone()),
+        );
+        tasks.spawn("damage", damage::watch(self.clone()));
         tasks.spawn("volume", storage::hang::watch(self.clone()));
         tasks.spawn(
             "peer addresses",

@@ -102,6 +102,15 @@ impl Env {
         self.until(self.clock.mono() + limit, future).await
     }
 
+    /// Pauses background work whose read has hit damage. Any other failed read is fatal.
+    pub(crate) async fn pause_after(&self, error: flower_engine::ViewError) -> Result<(), Fatal> {
+        const PAUSE: Duration = Duration::from_secs(10);
+        self.tasks.tolerate(&error)?;
+        warn!(%error, "background work is paused");
+        self.within(PAUSE, self.tasks.stopping()).await;
+        Ok(())
+    }
+
     /// Runs `work` on a dedicated thread and waits for its result.
     ///
     /// # Errors

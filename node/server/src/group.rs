@@ -7,6 +7,7 @@ mod export;
 mod import;
 pub(crate) mod jobs;
 mod migrations;
+mod salvage;
 mod tenant;
 pub(crate) mod variables;
 
@@ -42,6 +43,7 @@ use crate::{
     workers::Workers,
 };
 
+pub(crate) use export::Contents;
 pub use export::Pages;
 pub(crate) use tenant::{Tenant, builds};
 
@@ -146,7 +148,7 @@ impl Group {
         self.env.clock.mono()
     }
 
-    /// The result of reading the state. The node stops if that failed.
+    /// The result of reading the state. See [`unreadable`] for a failure.
     pub fn stored<T>(&self, read: Result<T, flower_engine::ViewError>) -> Result<T, Box<Problem>> {
         read.map_err(|error| unreadable(&self.env.tasks, &error))
     }
@@ -175,6 +177,7 @@ impl Group {
     /// Rejects calls on a node that is not in a group, where they would only time out.
     pub fn takes_part(&self) -> Result<(), Box<Problem>> {
         let why = match self.consensus.lifecycle() {
+            _ if self.consensus.is_withdrawn() => "this node's state file is damaged",
             Lifecycle::Joining | Lifecycle::Member => return Ok(()),
             Lifecycle::Uninitialized => "this node has not joined a cluster yet",
             Lifecycle::Removed => "this node was removed from its group",
@@ -292,7 +295,7 @@ impl Group {
             }
             Ok(None) => Ok(Found::Nothing),
             Err(error) => {
-                self.env.tasks.fail(Fatal::new(error.to_string()));
+                unreadable(&self.env.tasks, &error);
                 Err(Box::new(unknown()))
             }
         }

@@ -14,6 +14,8 @@ pub mod campaign;
 pub mod check;
 mod clocks;
 pub mod cluster;
+#[cfg(test)]
+mod damage;
 pub mod directed;
 pub mod entropy;
 pub mod env;

@@ -2,9 +2,10 @@
 //! that is closed before the database is dropped, because redb would otherwise make pending commits
 //! durable, possibly ahead of the log.
 
+mod layers;
+
 use std::{
     cell::Cell,
-    io,
     rc::Rc,
     sync::{
         Arc,
@@ -13,28 +14,102 @@ use std::{
 };
 
 use flower_api::capacity::StorageFormat;
+use flower_engine::{Space, View, key::meta};
 use parking_lot::Mutex;
-use redb::{Builder, ReadableDatabase, StorageBackend, TableHandle, WriteTransaction};
+use redb::{Builder, ReadableDatabase, ReadableTable, TableHandle, WriteTransaction};
 
+use self::layers::{Gate, Probe, Reader};
 use crate::{
+    damage::{self, Finding},
     disk::{Disk, FileName},
     error::OpenError,
-    tables::{DENSE_FORMAT, FIRST_FORMAT, FORMAT, JOURNALED_FORMAT, OWN, own},
+    pages::PageFile,
+    scrub::Scrub,
+    tables::{self, FIRST_FORMAT, FORMAT, JOURNALED_FORMAT, OWN, WITH_CHECKSUMS, own},
     upgrade,
+    view::stored,
 };
+
+/// Page cache of a file that is opened only to be checked.
+const CHECK_CACHE_BYTES: usize = 1 << 20;
 
 /// An open file.
 pub(crate) struct OpenFile {
     pub(crate) db: redb::Database,
     /// The format that an empty state takes; `None` leaves that to the group.
     pub(crate) wanted: Option<StorageFormat>,
+    pub(crate) pages: Arc<PageFile>,
+    pub(crate) damage: Finding,
+    pub(crate) scrub: Mutex<Option<Scrub>>,
     sealed: Arc<AtomicBool>,
 }
 
 impl OpenFile {
+    /// Gives a file that is still small page checksums if they are `wanted`, or else if its group
+    /// was created with them.
+    pub(crate) fn choose_checksums(
+        &self,
+        txn: &WriteTransaction,
+        disk: &dyn Disk,
+        file: FileName,
+        wanted: Option<bool>,
+    ) -> Result<(), redb::Error> {
+        if self.pages.has_checksums() {
+            return Ok(());
+        }
+        let table = txn.open_table(tables::of_space(Space::Meta))?;
+        let mark = table.get(meta::DENSE)?;
+        let by_group = mark.is_some_and(|mark| mark.value() == meta::DENSE_WITH_CHECKSUMS);
+        if wanted.unwrap_or(by_group) && self.pages.add_checksums(disk, file)? {
+            tables::add_to_format(txn, WITH_CHECKSUMS)?;
+        }
+        Ok(())
+    }
+
+    /// Opens the last durable commit a second time, without this file's page cache. `None` if that
+    /// would take a repair.
+    pub(crate) fn uncached(&self) -> Option<Uncached> {
+        let closed = Arc::new(AtomicBool::new(false));
+        let opened = damage::contain(|| {
+            let mut builder = Builder::new();
+            builder.set_repair_callback(|repair| repair.abort());
+            let db = open_copy(builder, &self.pages, &closed)?;
+            Ok(Uncached {
+                stored: stored::Stored::open(&db.begin_read()?, None)?,
+                _db: db,
+                closed,
+            })
+        });
+        // Only a checksum tells damage from a file that redb has yet to make consistent.
+        if let (Err(error), true) = (&opened, self.pages.has_checksums()) {
+            self.damage.record_error(error);
+        }
+        opened.ok()
+    }
+
     /// Blocks all further writes to the file. Existing read transactions keep working.
     pub(crate) fn seal(&self) {
         self.sealed.store(true, Ordering::SeqCst);
+    }
+}
+
+/// A durable commit with a small page cache of its own. It can be read until the next checkpoint.
+pub(crate) struct Uncached {
+    stored: stored::Stored,
+    _db: redb::Database,
+    closed: Arc<AtomicBool>,
+}
+
+impl Uncached {
+    pub(crate) fn view(&self) -> &dyn View {
+        &self.stored
+    }
+}
+
+impl Drop for Uncached {
+    /// redb reads while it closes, and the pages may have been reused by now.
+    fn drop(&mut self) {
+        self.closed.store(true, Ordering::SeqCst);
     }
 }
 
@@ -58,10 +133,15 @@ pub(crate) fn open(
         Some(_) => probe(disk, file)?,
     };
     let begun = stored.is_some();
-    let backend = disk.open(file).map_err(|e| OpenError::io(file, &e))?;
+    let additions = stored.and_then(tables::additions).unwrap_or_default();
+    let pages = PageFile::open(disk, file, additions.contains(&WITH_CHECKSUMS));
+    let pages = Arc::new(pages.map_err(|e| OpenError::from_redb(file, e.into()))?);
+    if pages.has_checksums() {
+        try_checkpoints(&pages).map_err(|e| OpenError::from_redb(file, e))?;
+    }
     let sealed = Arc::new(AtomicBool::new(false));
     let gate = Gate {
-        inner: backend,
+        inner: pages.clone(),
         sealed: sealed.clone(),
     };
     let walked = Rc::new(Cell::new(false));
@@ -82,10 +162,40 @@ pub(crate) fn open(
         open: OpenFile {
             db,
             wanted: disk.storage_format(),
+            pages,
+            damage: Finding::default(),
+            scrub: Mutex::default(),
             sealed,
         },
         walked: walked.get() && begun,
     })
+}
+
+/// Opens the file with all writes kept in memory.
+fn open_copy(
+    mut builder: Builder,
+    pages: &Arc<PageFile>,
+    closed: &Arc<AtomicBool>,
+) -> Result<redb::Database, redb::Error> {
+    let reader = Reader {
+        pages: pages.clone(),
+        closed: closed.clone(),
+    };
+    builder.set_cache_size(CHECK_CACHE_BYTES);
+    Ok(builder.create_with_backend(Probe::over(Box::new(reader))?)?)
+}
+
+/// Reads redb's lists of free pages. Damage there would stop the node at every checkpoint, so it
+/// must make the directory broken instead. A page takes two commits to be freed.
+fn try_checkpoints(pages: &Arc<PageFile>) -> Result<(), redb::Error> {
+    let closed = Arc::default();
+    let db = open_copy(Builder::new(), pages, &closed)?;
+    for _ in 0..2 {
+        let mut txn = db.begin_write()?;
+        txn.set_quick_repair(true);
+        txn.commit()?;
+    }
+    Ok(())
 }
 
 fn initialize(
@@ -104,23 +214,18 @@ fn initialize(
 /// Reads the format without writing. Returns `None` if a power cut interrupted the file's creation.
 fn probe(disk: &dyn Disk, file: FileName) -> Result<Option<u64>, OpenError> {
     let backend = disk.open(file).map_err(|e| OpenError::io(file, &e))?;
-    let length = backend.len().map_err(|e| OpenError::io(file, &e))?;
-    let probe = Probe {
-        inner: backend,
-        over: Mutex::new(Over {
-            length,
-            writes: Vec::new(),
-        }),
-    };
+    let probe = Probe::over(backend).map_err(|e| OpenError::io(file, &e))?;
     let db = Builder::new()
-        .set_cache_size(1 << 20)
+        .set_cache_size(CHECK_CACHE_BYTES)
         .create_with_backend(probe)
         .map_err(|e| OpenError::from_redb(file, e.into()))?;
     match stored_format(&db).map_err(|e| OpenError::from_redb(file, e))? {
         Stored::Nothing => Ok(None),
         Stored::Format(known @ FIRST_FORMAT..=FORMAT) => Ok(Some(known)),
         Stored::Format(JOURNALED_FORMAT) if file == FileName::Log => Ok(Some(FORMAT)),
-        Stored::Format(DENSE_FORMAT) if file != FileName::Log => Ok(Some(FORMAT)),
+        Stored::Format(known) if file != FileName::Log && tables::additions(known).is_some() => {
+            Ok(Some(known))
+        }
         Stored::Format(found) => Err(OpenError::UnknownFormat {
             file,
             found,
@@ -153,102 +258,4 @@ fn stored_format(db: &redb::Database) -> Result<Stored, redb::Error> {
         },
         None => Stored::Foreign,
     })
-}
-
-/// A backend that forwards operations until it is sealed. It omits redb's file locks, because the
-/// whole directory is locked.
-#[derive(Debug)]
-struct Gate {
-    inner: Box<dyn StorageBackend>,
-    sealed: Arc<AtomicBool>,
-}
-
-impl Gate {
-    fn check(&self) -> io::Result<()> {
-        if self.sealed.load(Ordering::SeqCst) {
-            return Err(io::Error::other("the file is no longer in use"));
-        }
-        Ok(())
-    }
-}
-
-impl StorageBackend for Gate {
-    fn len(&self) -> io::Result<u64> {
-        self.inner.len()
-    }
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.inner.read(offset, out)
-    }
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.check()?;
-        self.inner.set_len(len)
-    }
-    fn sync_data(&self) -> io::Result<()> {
-        self.check()?;
-        self.inner.sync_data()
-    }
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.check()?;
-        self.inner.write(offset, data)
-    }
-    fn close(&self) -> io::Result<()> {
-        self.inner.close()
-    }
-}
-
-/// A backend that keeps all writes in memory.
-#[derive(Debug)]
-struct Probe {
-    inner: Box<dyn StorageBackend>,
-    over: Mutex<Over>,
-}
-
-#[derive(Debug)]
-struct Over {
-    length: u64,
-    writes: Vec<(u64, Vec<u8>)>,
-}
-
-impl StorageBackend for Probe {
-    fn len(&self) -> io::Result<u64> {
-        Ok(self.over.lock().length)
-    }
-
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let over = self.over.lock();
-        let end = offset + out.len() as u64;
-        if end > over.length {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        out.fill(0);
-        let stored = self.inner.len()?.clamp(offset, end) - offset;
-        self.inner.read(offset, &mut out[..stored as usize])?;
-        for (at, data) in &over.writes {
-            let from = offset.max(*at);
-            let to = end.min(at + data.len() as u64);
-            if from < to {
-                let source = &data[(from - at) as usize..(to - at) as usize];
-                out[(from - offset) as usize..(to - offset) as usize].copy_from_slice(source);
-            }
-        }
-        Ok(())
-    }
-
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.over.lock().length = len;
-        Ok(())
-    }
-
-    fn sync_data(&self) -> io::Result<()> {
-        Ok(())
-    }
-
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.over.lock().writes.push((offset, data.to_vec()));
-        Ok(())
-    }
-
-    fn close(&self) -> io::Result<()> {
-        self.inner.close()
-    }
 }

@@ -7,7 +7,7 @@ use flower_api::{
     limits::MIB,
 };
 
-use crate::{Disk, Fatal, OpenDir, StateView, Totals, Verified};
+use crate::{Disk, Fatal, OpenDir, StateView, Totals, Verified, disk::wanted_checksums};
 
 /// Page cache of the new file while it is written.
 const CACHE_BYTES: u64 = 16 * MIB;
@@ -27,11 +27,18 @@ pub fn needs_bytes_on(disk: &dyn Disk, view: &StateView) -> u64 {
     }
 }
 
+/// Whether the file of `view` differs from what `disk` asks for, in its format or its checksums.
+pub fn needs_conversion(disk: &dyn Disk, view: &StateView) -> bool {
+    let formats = disk.storage_format().zip(view.storage_format());
+    let checksums = wanted_checksums(disk).filter(|_| view.applied().is_some());
+    formats.is_some_and(|(wanted, actual)| wanted != actual)
+        || checksums.is_some_and(|wanted| wanted != view.has_checksums())
+}
+
 impl OpenDir {
     /// Whether the state file has another format than the configured one.
     pub fn needs_conversion(&self) -> bool {
-        let formats = (self.dir.disk().storage_format()).zip(self.state.view().storage_format());
-        formats.is_some_and(|(wanted, actual)| wanted != actual)
+        needs_conversion(&**self.dir.disk(), &self.state.view())
     }
 
     /// Whether a compaction is scheduled, or a conversion is needed and can run. After a failure,

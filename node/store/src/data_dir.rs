@@ -17,6 +17,7 @@ use flower_api::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    damage::{self, panic_text},
     disk::{Disk, FileName},
     error::{Fatal, OpenError},
     image::Receiving,
@@ -168,10 +169,10 @@ thread_local! {
     static OPENING: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Whether this thread is opening a directory. A panic during that is caught and reported as
-/// `Broken`, so a panic hook must not exit the process while this is true.
+/// Whether this thread is opening a directory or is within redb. A panic there is caught and
+/// reported as damage, so a panic hook must not exit the process while this is true.
 pub fn is_opening() -> bool {
-    OPENING.get()
+    OPENING.get() || damage::is_contained()
 }
 
 impl DataDir {
@@ -609,12 +610,4 @@ fn read_identity(disk: &dyn Disk) -> Result<Option<Identity>, OpenError> {
         }),
         None => Err(OpenError::damaged(FILE, "it has no format version")),
     }
-}
-
-fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic
-        .downcast_ref::<String>()
-        .map(String::as_str)
-        .or_else(|| panic.downcast_ref::<&str>().copied());
-    text.unwrap_or("panic without a message").to_owned()
 }

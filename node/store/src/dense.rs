@@ -15,7 +15,7 @@ use flower_engine::{Space, key::meta};
 use redb::{ReadableTable, WriteTransaction};
 
 use crate::{
-    tables::{self, DENSE_FORMAT, OWN, own},
+    tables::{self, OWN, own},
     view::Totals,
 };
 
@@ -65,10 +65,9 @@ impl<'a> Writer<'a> {
         if !is_packed(space) {
             return Ok(None);
         }
-        let mut own = txn.open_table(OWN)?;
-        let mut found = block_bytes(&own)?;
+        let mut found = block_bytes(&txn.open_table(OWN)?)?;
         if found.is_none() && is_undecided(totals) && prefers_dense(txn, wanted)? {
-            own.insert(own::FORMAT, &DENSE_FORMAT.to_be_bytes()[..])?;
+            tables::add_to_format(txn, tables::WITH_BLOCKS)?;
             found = Some(0);
         }
         Ok(found.map(|block_bytes| Self {

@@ -152,8 +152,25 @@ pub trait Disk: Send + Sync {
         None
     }
 
+    /// Whether the state file must have page checksums; `None` leaves that to the group.
+    fn storage_checksums(&self) -> Option<bool> {
+        None
+    }
+
+    /// The files that hold page checksums, each under the name of the file that it describes.
+    fn checksum_files(&self) -> Option<Arc<dyn Disk>> {
+        None
+    }
+
     /// Asks the operating system to evict the files from its cache.
     fn evict_cache(&self) {}
+}
+
+/// Whether the settings demand page checksums or their absence. A plain file is meant for every
+/// release, so it has none unless they are asked for.
+pub fn wanted_checksums(disk: &dyn Disk) -> Option<bool> {
+    let plain = disk.storage_format() == Some(StorageFormat::Plain);
+    disk.storage_checksums().or(plain.then_some(false))
 }
 
 /// A directory of the real file system, locked for this process.
@@ -163,6 +180,9 @@ pub struct RealDisk {
     /// The directory lock, held for as long as any of its files is open.
     lock: Arc<File>,
     format: Option<StorageFormat>,
+    checksums: Option<bool>,
+    /// Appended to every file name.
+    suffix: &'static str,
 }
 
 /// An open file. It holds the directory lock, because its last owner may close it long after the
@@ -239,6 +259,8 @@ impl RealDisk {
             dir,
             lock,
             format: None,
+            checksums: None,
+            suffix: "",
         })
     }
 
@@ -248,13 +270,19 @@ impl RealDisk {
         Self { format, ..self }
     }
 
+    /// Sets the result of [`Disk::storage_checksums`].
+    #[must_use]
+    pub fn with_storage_checksums(self, checksums: Option<bool>) -> Self {
+        Self { checksums, ..self }
+    }
+
     /// The directory.
     pub fn dir(&self) -> &Path {
         &self.dir
     }
 
     fn path(&self, file: FileName) -> PathBuf {
-        self.dir.join(file.as_str())
+        self.dir.join(format!("{file}{}", self.suffix))
     }
 }
 
@@ -270,7 +298,7 @@ impl Disk for RealDisk {
             .create(true)
             .truncate(false)
             .open(self.path(file))?;
-        let paced = (file == FileName::State).then(|| opened.try_clone());
+        let paced = (file == FileName::State && self.suffix.is_empty()).then(|| opened.try_clone());
         let writeback = paced.transpose()?.map(writeback::Writeback::new);
         let file = FileBackend::new(opened).map_err(io::Error::other)?;
         let _lock = Arc::clone(&self.lock);
@@ -335,6 +363,19 @@ impl Disk for RealDisk {
 
     fn storage_format(&self) -> Option<StorageFormat> {
         self.format
+    }
+
+    fn storage_checksums(&self) -> Option<bool> {
+        self.checksums
+    }
+
+    fn checksum_files(&self) -> Option<Arc<dyn Disk>> {
+        Some(Arc::new(Self {
+            dir: self.dir.clone(),
+            lock: self.lock.clone(),
+            suffix: ".checksums",
+            ..*self
+        }))
     }
 
     #[cfg(target_os = "linux")]

@@ -9,6 +9,7 @@ mod backend;
 pub mod compaction;
 #[cfg(feature = "sim")]
 pub mod contract;
+mod damage;
 pub mod data_dir;
 mod dense;
 pub mod disk;
@@ -17,9 +18,12 @@ pub mod error;
 pub mod fuzz;
 pub mod image;
 pub mod log;
+mod overflow;
+mod pages;
 pub mod record;
 pub mod recovery;
 pub mod sabotage;
+mod scrub;
 #[cfg(feature = "sim")]
 pub mod sim_disk;
 mod sizes;
@@ -29,6 +33,7 @@ mod upgrade;
 mod value_cache;
 mod view;
 
+pub use damage::is_damage;
 pub use data_dir::{
     AdoptError, DataDir, DirReport, DirSettings, Identity, OpenDir, Opened, is_opening, went_back,
 };
@@ -40,6 +45,7 @@ pub use image::{ImageError, ImageReader, Readable, Received, Receiving, Verified
 pub use log::{Bounds, Flushed, Log, LogReader, LogStats};
 pub use record::{BadRecord, LogPosition, LogRecord, Payload};
 pub use recovery::Accepted;
+pub use scrub::{ScrubProgress, ScrubStep};
 #[cfg(feature = "sim")]
 pub use sim_disk::SimDisk;
 pub use state::{

@@ -115,6 +115,10 @@ pub enum Fix {
     SetbackRecorded,
     /// A watch update starts at the last revision that its client received.
     UpdateStartsAtLastSent,
+    /// Every page of a new group's state file is verified when it is read.
+    PagesVerified,
+    /// A member whose state file is damaged leaves calls and leadership to the others.
+    DamagedMemberWithdraws,
 }
 
 #[cfg(feature = "sim")]

@@ -22,6 +22,9 @@ use crate::disk::{Disk, DiskSpace, FileName};
 const SECTOR: u64 = 512;
 const BLOCK: u64 = 4096;
 
+/// A file, or with `true` its page checksums.
+type Name = (FileName, bool);
+
 /// A mutating disk operation. Each is added to the digest.
 #[derive(Clone, Copy, Hash)]
 enum Operation {
@@ -72,17 +75,21 @@ pub struct SimDisk {
     /// The epoch that this handle is bound to; see [`Self::for_program`].
     bound: Option<u64>,
     format: Option<StorageFormat>,
+    checksums: Option<bool>,
+    /// Whether this is the result of [`Disk::checksum_files`].
+    holds_checksums: bool,
 }
 
+#[derive(Clone)]
 struct World {
     random: Random,
     /// Increases with each power cut, which invalidates older handles.
     epoch: u64,
     files: Vec<FileData>,
-    names: BTreeMap<FileName, usize>,
-    durable_names: BTreeMap<FileName, usize>,
+    names: BTreeMap<Name, usize>,
+    durable_names: BTreeMap<Name, usize>,
     /// Changes of the directory since the last sync, oldest first.
-    pending_names: Vec<Vec<(FileName, Option<usize>)>>,
+    pending_names: Vec<Vec<(Name, Option<usize>)>>,
     capacity: u64,
     operations: u64,
     syncs: u64,
@@ -93,7 +100,7 @@ struct World {
     digest: u64,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct FileData {
     durable: Vec<u8>,
     current: Vec<u8>,
@@ -102,12 +109,14 @@ struct FileData {
     blocks: BTreeSet<u64>,
 }
 
+#[derive(Clone)]
 enum Change {
     Write(u64, Vec<u8>),
     Length(u64),
 }
 
 /// A small seeded generator, the store's only source of randomness.
+#[derive(Clone)]
 struct Random(u64);
 
 impl Random {
@@ -145,6 +154,8 @@ impl SimDisk {
             })),
             bound: None,
             format: None,
+            checksums: None,
+            holds_checksums: false,
         }
     }
 
@@ -164,6 +175,44 @@ impl SimDisk {
         Self {
             format,
             ..self.clone()
+        }
+    }
+
+    /// A handle with this result of [`Disk::storage_checksums`].
+    #[must_use]
+    pub fn with_storage_checksums(&self, checksums: Option<bool>) -> Self {
+        Self {
+            checksums,
+            ..self.clone()
+        }
+    }
+
+    /// An independent disk with the same files.
+    #[must_use]
+    pub fn copy(&self) -> Self {
+        Self {
+            world: Arc::new(Mutex::new(self.world.lock().clone())),
+            bound: None,
+            ..*self
+        }
+    }
+
+    fn name(&self, file: FileName) -> Name {
+        (file, self.holds_checksums)
+    }
+
+    /// Inverts one bit of a file, also while it is open.
+    ///
+    /// # Panics
+    /// If there is no such file.
+    pub fn flip(&self, file: FileName, bit: u64) {
+        let mut world = self.world.lock();
+        let id = world.names[&self.name(file)];
+        let data = &mut world.files[id];
+        for copy in [&mut data.current, &mut data.durable] {
+            if let Some(byte) = copy.get_mut((bit / 8) as usize) {
+                *byte ^= 1 << (bit % 8);
+            }
         }
     }
 
@@ -251,7 +300,7 @@ impl SimDisk {
         let world = self.world.lock();
         world
             .names
-            .get(&file)
+            .get(&self.name(file))
             .map(|id| world.files[*id].current.clone())
     }
 
@@ -264,8 +313,8 @@ impl SimDisk {
             ..FileData::default()
         });
         let id = world.files.len() - 1;
-        world.names.insert(file, id);
-        world.durable_names.insert(file, id);
+        world.names.insert(self.name(file), id);
+        world.durable_names.insert(self.name(file), id);
     }
 }
 
@@ -324,14 +373,14 @@ impl World {
     }
 
     /// Changes the directory atomically with respect to power cuts.
-    fn change_names(&mut self, changes: Vec<(FileName, Option<usize>)>) {
+    fn change_names(&mut self, changes: Vec<(Name, Option<usize>)>) {
         for (name, id) in &changes {
             set_name(&mut self.names, *name, *id);
         }
         self.pending_names.push(changes);
     }
 
-    fn create(&mut self, name: FileName) -> usize {
+    fn create(&mut self, name: Name) -> usize {
         self.files.push(FileData::default());
         let id = self.files.len() - 1;
         self.change_names(vec![(name, Some(id))]);
@@ -366,7 +415,7 @@ impl World {
     }
 }
 
-fn set_name(names: &mut BTreeMap<FileName, usize>, name: FileName, id: Option<usize>) {
+fn set_name(names: &mut BTreeMap<Name, usize>, name: Name, id: Option<usize>) {
     match id {
         Some(id) => names.insert(name, id),
         None => names.remove(&name),
@@ -432,14 +481,14 @@ impl Disk for SimDisk {
     fn open(&self, file: FileName) -> io::Result<Box<dyn StorageBackend>> {
         let mut world = self.world.lock();
         let epoch = self.bound.unwrap_or(world.epoch);
-        let id = match world.names.get(&file) {
+        let id = match world.names.get(&self.name(file)) {
             Some(id) => {
                 world.alive(epoch)?;
                 *id
             }
             None => {
                 world.operate(epoch, Operation::Create(file))?;
-                world.create(file)
+                world.create(self.name(file))
             }
         };
         Ok(Box::new(SimFile {
@@ -454,14 +503,14 @@ impl Disk for SimDisk {
         world.alive(self.bound.unwrap_or(world.epoch))?;
         Ok(world
             .names
-            .get(&file)
+            .get(&self.name(file))
             .map(|id| world.files[*id].current.len() as u64))
     }
 
     fn allocated(&self, file: FileName) -> io::Result<u64> {
         let world = self.world.lock();
         world.alive(self.bound.unwrap_or(world.epoch))?;
-        let id = world.names.get(&file);
+        let id = world.names.get(&self.name(file));
         Ok(id.map_or(0, |id| world.files[*id].blocks.len() as u64 * BLOCK))
     }
 
@@ -469,10 +518,10 @@ impl Disk for SimDisk {
         let mut world = self.world.lock();
         let epoch = self.bound.unwrap_or(world.epoch);
         world.operate(epoch, Operation::Rename(from, to))?;
-        let Some(id) = world.names.get(&from).copied() else {
+        let Some(id) = world.names.get(&self.name(from)).copied() else {
             return Err(io::ErrorKind::NotFound.into());
         };
-        world.change_names(vec![(from, None), (to, Some(id))]);
+        world.change_names(vec![(self.name(from), None), (self.name(to), Some(id))]);
         Ok(())
     }
 
@@ -480,8 +529,8 @@ impl Disk for SimDisk {
         let mut world = self.world.lock();
         let epoch = self.bound.unwrap_or(world.epoch);
         world.operate(epoch, Operation::Remove(file))?;
-        if world.names.contains_key(&file) {
-            world.change_names(vec![(file, None)]);
+        if world.names.contains_key(&self.name(file)) {
+            world.change_names(vec![(self.name(file), None)]);
         }
         Ok(())
     }
@@ -501,7 +550,7 @@ impl Disk for SimDisk {
         world.alive(self.bound.unwrap_or(world.epoch))?;
         Ok(world
             .names
-            .get(&file)
+            .get(&self.name(file))
             .map(|id| world.files[*id].current.clone()))
     }
 
@@ -516,13 +565,24 @@ impl Disk for SimDisk {
         world.syncs += 1;
         world.files[id].sync();
         world.operate(epoch, Operation::Replace(file))?;
-        world.change_names(vec![(file, Some(id))]);
+        world.change_names(vec![(self.name(file), Some(id))]);
         drop(world);
         self.sync_dir()
     }
 
     fn storage_format(&self) -> Option<StorageFormat> {
         self.format
+    }
+
+    fn storage_checksums(&self) -> Option<bool> {
+        self.checksums
+    }
+
+    fn checksum_files(&self) -> Option<Arc<dyn Disk>> {
+        Some(Arc::new(Self {
+            holds_checksums: true,
+            ..self.clone()
+        }))
     }
 
     fn space(&self) -> io::Result<DiskSpace> {

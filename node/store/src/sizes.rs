@@ -72,11 +72,15 @@ impl Sizes {
         let saved = saved.and_then(|raw| postcard::from_bytes::<(u128, Self)>(raw.value()).ok());
         Ok(match saved {
             Some((of, sizes)) if of == checksum => sizes,
-            _ => Self {
-                bytes: BTreeMap::new(),
-                next: Some((COUNTED[0], Vec::new())),
-            },
+            _ => Self::unmeasured(),
         })
+    }
+
+    pub fn unmeasured() -> Self {
+        Self {
+            bytes: BTreeMap::new(),
+            next: Some((COUNTED[0], Vec::new())),
+        }
     }
 
     /// Saves the sizes of the state with this checksum, if the group uses quotas.

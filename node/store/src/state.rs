@@ -19,9 +19,11 @@ use redb::{Durability, ReadableDatabase, WriteTransaction};
 use self::{commit::Buffer, usage::Usage};
 use crate::{
     backend::{self, OpenFile},
+    damage,
     disk::{Disk, FileName},
     error::{Fatal, OpenError},
     record::{LogPosition, Payload},
+    scrub::ScrubStep,
     sizes::Sizes,
     tables::{self, OWN, own},
     value_cache::{ValueCache, ValueCacheStats},
@@ -133,6 +135,8 @@ pub struct State {
     durable: Option<LogPosition>,
     measured: Option<Usage>,
     checkpoints: u64,
+    /// Whether the last checkpoint holds every commit.
+    synced: bool,
     /// Shared with the checkpoint in progress.
     checkpointing: Arc<()>,
     buffer: Buffer,
@@ -175,6 +179,7 @@ impl State {
             standing,
             measured: None,
             checkpoints: 0,
+            synced: true,
             checkpointing: Arc::default(),
             buffer: Buffer::default(),
             failed: None,
@@ -289,6 +294,15 @@ impl State {
         }
     }
 
+    /// The next step of a scrub. Does no I/O.
+    pub fn scrub_step(&self) -> ScrubStep {
+        ScrubStep {
+            open: self.open.clone(),
+            view: self.view(),
+            checkpoint: (self.synced && !self.is_checkpointing()).then_some(self.checkpoints),
+        }
+    }
+
     /// Resizes the value cache, and the one that replaces it when a snapshot is installed.
     /// Shrinking empties it.
     pub fn resize_value_cache(&mut self, bytes: u64) {
@@ -342,6 +356,7 @@ impl State {
         self.standing = self.views.newest().standing().clone();
         self.durable = self.standing.applied;
         self.measured = None;
+        self.synced = true;
         Ok(Checkpointed(self.durable))
     }
 
@@ -385,9 +400,20 @@ pub(crate) fn put_membership(
 /// Makes all earlier commits durable, with their sizes and the data for a quick repair.
 fn commit_durably(open: &OpenFile, sizes: &Sizes, checksum: u128) -> Result<(), redb::Error> {
     let mut txn = open.db.begin_write()?;
-    sizes.save(&txn, checksum)?;
+    if let Err(error) = damage::contain(|| sizes.save(&txn, checksum))
+        && !open.damage.record_error(&error)
+    {
+        return Err(error);
+    }
+    let damage = open.damage.unsaved();
+    if let Some(why) = damage {
+        txn.open_table(OWN)?.insert(own::DAMAGE, why.as_bytes())?;
+    }
     txn.set_durability(Durability::Immediate)?;
     txn.set_quick_repair(true);
     txn.commit()?;
+    if damage.is_some() {
+        open.damage.set_saved();
+    }
     Ok(())
 }

@@ -2,15 +2,17 @@
 //! an unknown format is rejected before anything is written to it.
 
 use flower_engine::Space;
-use redb::TableDefinition;
+use redb::{ReadableTable, TableDefinition, WriteTransaction};
 
 /// Format of `raft.redb` and of `state.redb`.
 pub(crate) const FORMAT: u64 = 3;
 /// The format of `raft.redb` while `raft.journal` may hold records that it lacks. Versions without
 /// a journal refuse it; a clean shutdown, or opening the log, restores [`FORMAT`].
 pub(crate) const JOURNALED_FORMAT: u64 = 100 + FORMAT;
-/// The format of a dense `state.redb`.
-pub(crate) const DENSE_FORMAT: u64 = 200 + FORMAT;
+/// Added to the format of a `state.redb` that is dense, has page checksums, or has an overflow table.
+pub(crate) const WITH_BLOCKS: u64 = 200;
+pub(crate) const WITH_CHECKSUMS: u64 = 1_000;
+pub(crate) const WITH_OVERFLOW: u64 = 2_000;
 /// The oldest format. Files of this and later formats are upgraded when opened.
 pub(crate) const FIRST_FORMAT: u64 = 1;
 
@@ -25,6 +27,33 @@ pub(crate) const LOG: TableDefinition<'static, u64, &'static [u8]> = TableDefini
 
 /// In `state.redb`, once the group uses quotas: the sizes of the partitions. Not replicated.
 pub(crate) const SIZES: ByteTable = TableDefinition::new("sizes");
+
+/// In a damaged `state.redb`: the writes since one has failed, by space and key.
+pub(crate) const OVERFLOW: ByteTable = TableDefinition::new("overflow");
+
+/// The additions to [`FORMAT`] that make up `format`; `None` if there are no such.
+pub(crate) fn additions(format: u64) -> Option<Vec<u64>> {
+    let mut rest = format.checked_sub(FORMAT)?;
+    let mut found = vec![WITH_OVERFLOW, WITH_CHECKSUMS, WITH_BLOCKS];
+    found.retain(|one| {
+        rest.checked_sub(*one)
+            .inspect(|left| rest = *left)
+            .is_some()
+    });
+    (rest == 0).then_some(found)
+}
+
+/// Makes releases that do not know `addition` refuse the file.
+pub(crate) fn add_to_format(txn: &WriteTransaction, addition: u64) -> Result<(), redb::Error> {
+    let mut table = txn.open_table(OWN)?;
+    let stored = table.get(own::FORMAT)?;
+    let format = stored.and_then(|raw| raw.value().try_into().ok());
+    let format = format.map_or(FORMAT, u64::from_be_bytes);
+    if !additions(format).is_some_and(|all| all.contains(&addition)) {
+        table.insert(own::FORMAT, &(format + addition).to_be_bytes()[..])?;
+    }
+    Ok(())
+}
 
 /// In `state.redb`: the table of a replicated space.
 pub(crate) const fn of_space(space: Space) -> ByteTable {
@@ -50,6 +79,8 @@ pub(crate) mod own {
     pub(crate) const STANDING: &[u8] = b"standing";
     /// A dense `state.redb`: the size of all blocks, u64 big endian.
     pub(crate) const BLOCK_BYTES: &[u8] = b"block_bytes";
+    /// A damaged `state.redb`: what was found first, as text.
+    pub(crate) const DAMAGE: &[u8] = b"damage";
     /// `state.redb`: position and bytes of the configuration, postcard.
     pub(crate) const MEMBERSHIP: &[u8] = b"membership";
 }

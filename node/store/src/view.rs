@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 use self::{filter::Filter, stored::Stored};
 use crate::{
     backend::OpenFile,
-    dense,
+    damage, dense,
     record::{LogPosition, Payload, last_writes},
     sizes::Sizes,
     tables::{OWN, own},
@@ -162,7 +162,16 @@ impl StateView {
         };
         let sizes = match sizes {
             Some(sizes) => sizes,
-            None => Arc::new(Sizes::load(&txn, standing.totals.checksum)?),
+            None => {
+                if let Some(why) = own.get(own::DAMAGE)? {
+                    open.damage.record(&String::from_utf8_lossy(why.value()));
+                    open.damage.set_saved();
+                }
+                match damage::contain(|| Sizes::load(&txn, standing.totals.checksum)) {
+                    Err(error) if open.damage.record_error(&error) => Arc::new(Sizes::unmeasured()),
+                    loaded => Arc::new(loaded?),
+                }
+            }
         };
         Ok(Self {
             sizes,
@@ -275,6 +284,21 @@ impl StateView {
             Some(_) => Some(StorageFormat::Dense),
             None => (!dense::is_undecided(&self.standing.totals)).then_some(StorageFormat::Plain),
         }
+    }
+    /// Whether each page is verified when it is read.
+    pub fn has_checksums(&self) -> bool {
+        (self.stored.file.as_ref()).is_some_and(|file| file.pages.has_checksums())
+    }
+    /// The first damage that any read, write or scrub has found in the file.
+    pub fn damage(&self) -> Option<&str> {
+        self.stored.file.as_ref()?.damage.get()
+    }
+    pub(crate) fn record_damage(&self, why: &str) {
+        (self.stored.file.iter()).for_each(|file| file.damage.record(why));
+    }
+    /// The state without the write buffer.
+    pub(crate) fn committed(&self) -> &Stored {
+        &self.stored
     }
     /// The size of the committed keys and values in the file's encoding.
     pub fn encoded_bytes(&self) -> u64 {

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use flower_api::{GroupId, MemberId, Revision};
 use flower_engine::{Entry, EntryKind, PatchBuilder, Space};
 use flower_store::{
-    DataDir, DirSettings, Disk, Log, LogPosition, LogRecord, OpenDir, Opened, Payload, State,
+    DataDir, DirSettings, Disk, Log, LogPosition, LogRecord, OpenDir, Opened, Payload,
+    ScrubProgress, State,
 };
 
 pub const MEMBER: MemberId = MemberId(7);
@@ -39,6 +40,15 @@ pub fn open_state(disk: &Arc<dyn Disk>) -> State {
 
 pub fn open_log(disk: &Arc<dyn Disk>, tail_bytes: u64) -> Log {
     Log::open(&**disk, 1 << 20, tail_bytes).unwrap()
+}
+
+/// Runs a whole scrub.
+pub fn scrub(state: &State) -> ScrubProgress {
+    let mut progress = state.scrub_step().run(true).unwrap();
+    while let ScrubProgress::Running(_) = progress {
+        progress = state.scrub_step().run(false).unwrap();
+    }
+    progress
 }
 
 /// A seeded generator, so that failures are reproducible.

@@ -3,6 +3,7 @@
 mod common;
 mod compaction;
 mod contracts;
+mod damage;
 mod data_dir;
 mod fuzz;
 mod fuzz_engine;

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use flower_api::capacity::StorageFormat;
 use flower_store::{
     Bounds, DirSettings, Disk, Fatal, FileName, ImageReader, LogPosition, LogRecord, OpenDir,
-    Received, Receiving, SimDisk, StateView, Totals, sim_disk::Fault,
+    Received, Receiving, ScrubProgress, SimDisk, StateView, Totals, sim_disk::Fault,
 };
 
-use crate::common::{Chance, committed, open_dir_with, open_state, padded, settings};
+use crate::common::{Chance, committed, open_dir_with, open_state, padded, scrub, settings};
 
 const ENTRIES: u64 = 480;
 /// Power cuts per disk.
@@ -363,6 +363,8 @@ impl<'a> Life<'a> {
 fn campaign(truth: &Truth, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
     let reached = &mut cuts.reached;
     let sim = SimDisk::new(seed).with_storage_format(Some(format));
+    let checksums = format == StorageFormat::Dense && seed % 5 < 3;
+    let sim = sim.with_storage_checksums(Some(checksums));
     let disk: Arc<dyn Disk> = Arc::new(sim.clone());
     let settings = DirSettings {
         // If all pages fit in the cache, an apply rarely touches the disk and few cuts would hit
@@ -433,6 +435,7 @@ fn campaign(truth: &Truth, seed: u64, format: StorageFormat, cuts: &mut Cuts) {
     assert!(view.applied() <= end.max(view.installed()));
     assert_eq!(*view.totals(), truth.totals(view.applied()), "seed {seed}");
     assert!(view.storage_format().is_none_or(|actual| actual == format));
+    assert_eq!(scrub(&open.state), ScrubProgress::Passed, "seed {seed}");
     cuts.steps += steps;
 }
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use flower_server::{
-    config::{Given, ServeSettings, storage_format},
+    config::{Given, ServeSettings, storage_checksums, storage_format},
     consensus::{ConsensusSettings, node::NodeSettings},
     env::{Env, Fatal, tls::Tls},
     info,
@@ -78,7 +78,9 @@ pub(crate) async fn parts(
             config.data.display()
         ))
     })?;
-    let disk = disk.with_storage_format(storage_format(given));
+    let disk = disk
+        .with_storage_format(storage_format(given))
+        .with_storage_checksums(storage_checksums(given));
     let mut env = Env::real(Arc::new(disk)).map_err(|e| {
         Fatal::new(format!(
             "cannot read the system's random number generator: {e}"

@@ -47,6 +47,7 @@ fn report(member: u64, role: Role) -> Report {
         full_repairs: 0,
         partitioning: None,
         resources: None,
+        integrity: None,
         feature_levels: None,
         backup: None,
         tls: None,

@@ -171,6 +171,7 @@ impl Exporter {
         let end = wire::End {
             counts: self.counts,
             sha256: hex::encode(self.hash.finalize_reset()),
+            skipped: Vec::new(),
         };
         push(&mut out, &Line::End(end))?;
         Ok(out.into())

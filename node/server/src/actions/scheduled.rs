@@ -83,7 +83,7 @@ impl Actions {
                 biased;
                 () = group.env.tasks.stopping() => return Ok(()),
                 Ok(()) = leadership.changed() => {}
-                Err(error) = self.lead(), if leads => return Err(Fatal::new(error.to_string())),
+                Err(error) = self.lead(), if leads => group.env.pause_after(error).await?,
             }
         }
     }

@@ -65,6 +65,13 @@ impl Plan {
         let mut state = self.replay_log(env, state, progress).await?;
         let read_stamp = move || state.0.meta(meta::STAMP).map(|stamp| (state, stamp));
         let (state, stamp) = env.run_on(LaneId::Backup, read_stamp).await??;
+        if self.end.checksum.is_empty() {
+            self.warnings.push(
+                "the source's state file was damaged, so the result cannot be compared with its \
+                 checksum; without page checksums, its last writes may have used wrong values"
+                    .to_owned(),
+            );
+        }
         let restored = Restored {
             source: self.source.clone(),
             revision: state.0.revision(),
@@ -87,7 +94,7 @@ impl Plan {
     ) -> Result<Guarded<G>> {
         let disk = env.disk.clone();
         let start = move || {
-            let receiving = Receiving::start(disk, PAGE_CACHE_BYTES)?;
+            let receiving = Receiving::start(disk, PAGE_CACHE_BYTES)?.preferring_checksums();
             anyhow::Ok((Some(Received::More(Box::new(receiving))), guard))
         };
         let mut state = env.run_on(LaneId::Backup, start).await??;
@@ -247,7 +254,7 @@ fn stamp_if_after(record: &LogRecord, target: Target) -> Option<u64> {
 fn compare(state: &Verified, live: &Point) -> Result<()> {
     let checksum = format!("{:032x}", state.checksum());
     ensure!(
-        checksum == live.checksum && applied(state) == live.index,
+        (checksum == live.checksum || live.checksum.is_empty()) && applied(state) == live.index,
         Damaged(format!(
             "the archive is corrupt: at revision {}, the restored state has checksum {checksum}, \
              but the source had {}",

@@ -40,6 +40,7 @@ pub(super) struct Point {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wall_ms: Option<u64>,
     pub revision: Revision,
+    /// Empty if the leader's state file was damaged.
     pub checksum: String,
 }
 
@@ -100,6 +101,9 @@ pub(super) struct Manifest {
     pub bytes: u64,
     /// Size of the keys and values in them.
     pub stored_bytes: u64,
+    /// Whether its records were compared with the state checksum, as they are since version 0.3.0.
+    #[serde(default)]
+    pub verified: bool,
 }
 
 impl Manifest {

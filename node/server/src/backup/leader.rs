@@ -217,7 +217,10 @@ impl Leader {
             at_ms: now_ms.max(stamp_ms),
             wall_ms: (stamp_ms > self.now_ms() + TOLERANCE_MS).then_some(now_ms),
             revision: view.revision(),
-            checksum: format!("{:032x}", view.try_totals()?.checksum),
+            checksum: match view.damage() {
+                Some(_) => String::new(),
+                None => format!("{:032x}", view.try_totals()?.checksum),
+            },
         };
         Ok((point, view))
     }

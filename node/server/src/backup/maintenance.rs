@@ -117,6 +117,9 @@ impl Leader {
         retrying(SHORT_RETRY, || self.archive_log(false)).await?;
         let timeline = archive.timeline().await?.patient();
         let (point, view) = self.current().await?;
+        if let Some(why) = view.damage() {
+            bail!("cannot take a snapshot, because the leader's state file is damaged: {why}");
+        }
         let (id, parts) = (point.id(), timeline.child(PARTS));
         let mut manifest = Manifest {
             name,
@@ -124,6 +127,7 @@ impl Leader {
             parts: 0,
             bytes: 0,
             stored_bytes: view.totals().stored_bytes(),
+            verified: true,
         };
         let uploaded = tokio::select! {
             done = self.upload_parts(ImageReader::new(view), &parts, &mut manifest, job) => done,

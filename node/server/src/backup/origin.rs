@@ -189,7 +189,7 @@ impl Leader {
         let continues = if end.index > now.index || end.term > now.term {
             false
         } else if end.index == now.index {
-            end.checksum == now.checksum
+            end.checksum == now.checksum || end.checksum.is_empty() || now.checksum.is_empty()
         } else if let Some(record) = self.logged(end.index).await? {
             could_end_at(&record, end)
         } else {

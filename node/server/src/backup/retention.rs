@@ -27,7 +27,7 @@ impl Catalog {
 
     /// The oldest snapshot needed to restore the last `retention_ms`, if one is that old.
     ///
-    /// It must be that old by the store's clock and by the leader's. For the latter, the time from
+    /// Older ones are deleted, so it must have been verified. It must be that old by the store's clock and by the leader's. For the latter, the time from
     /// one snapshot to the next counts only as far as the schedule explains it.
     pub(super) fn oldest_needed(
         &self,
@@ -37,15 +37,17 @@ impl Catalog {
     ) -> Option<Pair> {
         let store_cutoff_ms = self.head_ms?.checked_sub(retention_ms)?;
         let (mut age_ms, mut later_ms) = (0, now_ms);
-        let mut points = self.manifests.iter().rev().map(|manifest| &manifest.point);
-        let oldest = points.find(|point| {
+        let oldest = self.manifests.iter().rev().find(|manifest| {
+            let point = &manifest.point;
             let at_ms = point.time_ms();
             let due_ms = schedule.next(at_ms).map_or(u64::MAX, |due| due + LATE_MS);
             age_ms += later_ms.min(due_ms).saturating_sub(at_ms);
             later_ms = at_ms;
             let stored_ms = self.manifest_ms.get(&point.id());
-            age_ms >= retention_ms && stored_ms.is_some_and(|ms| *ms <= store_cutoff_ms)
+            manifest.verified
+                && age_ms >= retention_ms
+                && stored_ms.is_some_and(|ms| *ms <= store_cutoff_ms)
         });
-        oldest.map(|point| point.id())
+        oldest.map(|manifest| manifest.point.id())
     }
 }

@@ -35,6 +35,7 @@ fn catalog(snapshots: &[u64]) -> Catalog {
         parts: 1,
         bytes: 1,
         stored_bytes: 1,
+        verified: true,
     };
     let run = |after, end| Run {
         after,
@@ -124,6 +125,27 @@ fn retention_keeps_a_week_whichever_clock_jumps() {
     assert_eq!(kept(&and((78, 108)), (108, 108)), Some(1), "slow leader");
     assert_eq!(kept(&week, (108, 138)), Some(1), "fast store");
     assert_eq!(kept(&and((138, 138)), (138, 138)), Some(2), "both fast");
+}
+
+#[test]
+fn retention_drops_no_snapshot_for_an_unverified_one() {
+    const DAY: u64 = 86_400_000;
+    let daily: Schedule = "0 0 * * *".parse().unwrap();
+    for (verified, expected) in [
+        ([false, false, false, true], None),
+        ([true, false, false, true], Some(0)),
+        ([true, false, true, true], Some(2)),
+    ] {
+        let mut catalog = catalog(&[0, 1, 2, 3]);
+        catalog.head_ms = Some(104 * DAY);
+        for (manifest, day) in catalog.manifests.iter_mut().zip(100..) {
+            manifest.point.at_ms = day * DAY;
+            manifest.verified = verified[day as usize - 100];
+            catalog.manifest_ms.insert(manifest.point.id(), day * DAY);
+        }
+        let oldest = catalog.oldest_needed(&daily, 2 * DAY, 104 * DAY);
+        assert_eq!(oldest.map(|id| id.0), expected, "{verified:?}");
+    }
 }
 
 const HOUR: u64 = 3_600_000;

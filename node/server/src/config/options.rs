@@ -126,3 +126,13 @@ pub(super) fn read_storage_format(read: &mut Reader<'_>) -> Option<StorageFormat
     let mut formats = [StorageFormat::Plain, StorageFormat::Dense].into_iter();
     formats.find(|format| format.name() == name)
 }
+
+/// Whether `FLOWER_STORAGE_CHECKSUMS` demands page checksums or their absence.
+pub fn storage_checksums(given: &Given) -> Option<bool> {
+    read_storage_checksums(&mut Reader::new(given))
+}
+
+pub(super) fn read_storage_checksums(read: &mut Reader<'_>) -> Option<bool> {
+    let name = read.one_of("storage-checksums", &["auto", "on", "off"]);
+    (name != "auto").then(|| name == "on")
+}

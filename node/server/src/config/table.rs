@@ -380,6 +380,13 @@ pub const SETTINGS: &[Setting] = &[
          format of an existing group and makes a new one dense",
     ),
     setting(
+        "storage-checksums",
+        "auto|on|off",
+        "auto",
+        "Page checksums of the state file, which is converted at startup if it differs; auto \
+         leaves an existing group as it is, and gives a new one checksums unless its format is plain",
+    ),
+    setting(
         "error-details",
         "on|off",
         "off",

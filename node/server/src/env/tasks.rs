@@ -1,8 +1,16 @@
 //! Task spawning and shutdown. A node ends either on request or after a [`Fatal`] error. Only the
 //! first fatal error is kept.
 
-use std::{future::Future, panic::AssertUnwindSafe, sync::Arc};
+use std::{
+    future::Future,
+    panic::AssertUnwindSafe,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+};
 
+use flower_engine::ViewError;
 use futures::FutureExt;
 use tokio::{runtime::Handle, sync::watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -28,6 +36,8 @@ pub struct Tasks {
     /// The runtime for new tasks; by default, the caller's.
     home: Option<Handle>,
     consensus: Option<Handle>,
+    /// Whether the state file is known to be damaged.
+    damaged: Arc<AtomicBool>,
 }
 
 impl Default for Tasks {
@@ -45,6 +55,7 @@ impl Tasks {
             tracker: TaskTracker::new(),
             home: None,
             consensus: None,
+            damaged: Arc::default(),
         }
     }
 
@@ -123,6 +134,19 @@ impl Tasks {
             *kept = Some(why);
             true
         });
+    }
+
+    pub(crate) fn set_damaged(&self, damaged: bool) {
+        self.damaged.store(damaged, Ordering::Relaxed);
+    }
+
+    /// Fails unless a damaged state file explains a failed read. The node outlives damage, because
+    /// the group may need its vote.
+    pub(crate) fn tolerate(&self, error: &ViewError) -> Result<(), Fatal> {
+        match flower_store::is_damage(error) || self.damaged.load(Ordering::Relaxed) {
+            true => Ok(()),
+            false => Err(Fatal::new(error.to_string())),
+        }
     }
 
     /// Resolves with the first fatal error.

@@ -1,7 +1,7 @@
 //! Streams an export. A task encodes one view in pages on the snapshot thread, at the pace of the
 //! client. The engine defines the lines.
 
-use std::{io, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use flower_api::{
@@ -15,8 +15,11 @@ use flower_engine::{
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::Tenant;
-use crate::env::{Env, Fatal, LaneId, Mono};
+use super::{Tenant, salvage::Salvage};
+use crate::{
+    env::{Env, LaneId, Mono},
+    partition::read::shared::evaluation::unreadable,
+};
 
 /// The approximate size of a page.
 const PAGE_BYTES: usize = 64 << 10;
@@ -29,6 +32,20 @@ const AHEAD: usize = 3;
 /// gives the reason.
 pub type Pages = ReceiverStream<io::Result<Bytes>>;
 
+const DAMAGE_ADVICE: &str =
+    "Export from another node, or use `flower export --salvage` if this is the only one";
+
+/// What an export includes.
+pub(crate) struct Contents {
+    /// Materialized values.
+    pub cells: bool,
+    /// Whether unreadable records are skipped instead of failing the export.
+    pub salvage: bool,
+}
+
+/// An exporter, and its view if that skips unreadable records.
+type Reading = (Exporter, Option<Arc<Salvage>>);
+
 impl Tenant<'_> {
     /// Exports a view that satisfies `class`. The view is held until the last page is read, unless
     /// disk space runs low or the client stalls.
@@ -38,10 +55,42 @@ impl Tenant<'_> {
         class: ReadClass,
         deadline: Mono,
     ) -> Result<Pages, Box<Problem>> {
+        self.export_with(
+            Contents {
+                cells,
+                salvage: false,
+            },
+            class,
+            deadline,
+        )
+        .await
+    }
+
+    /// Like [`Self::export`], with further choices.
+    pub async fn export_with(
+        &self,
+        Contents { cells, salvage }: Contents,
+        class: ReadClass,
+        deadline: Mono,
+    ) -> Result<Pages, Box<Problem>> {
         let permit = self.group.exporting.clone().try_acquire_owned();
         let permit = permit.map_err(|_| Box::new(busy()))?;
         let hold = self.group.consensus.hold();
-        let (view, revision) = self.view(class, deadline).await?;
+        let reader = &self.group.reader;
+        let group = reader.view_of(&self.partition, class, deadline).await?;
+        if let Some(why) = group
+            .damage()
+            .filter(|_| !salvage && !group.has_checksums())
+        {
+            let detail = format!("the state file is damaged: {why}. {DAMAGE_ADVICE}");
+            return Err(Problem::new(409, code::STORAGE_DAMAGED, "Storage damaged", detail).into());
+        }
+        let revision = group.revision();
+        let salvage = salvage.then(|| Arc::new(Salvage::new(group.clone())));
+        let view = match &salvage {
+            Some(salvage) => self.partition.view(salvage.clone()),
+            None => self.partition.view(group),
+        };
         let identity = self.group.identity();
         let source = Source {
             cluster: identity.cluster,
@@ -51,7 +100,7 @@ impl Tenant<'_> {
             cells,
         };
         info!(revision = %source.revision, cells, "export started");
-        let exporter = Exporter::new(view, source);
+        let exporter = (Exporter::new(view, source), salvage);
         let (sender, pages) = mpsc::channel(AHEAD);
         let stall = Duration::from_millis(self.group.settings.watches.stall_ms);
         let streaming = stream(
@@ -73,7 +122,7 @@ impl Tenant<'_> {
 /// line with the reason.
 async fn stream(
     env: Env,
-    exporter: Exporter,
+    exporter: Reading,
     sender: mpsc::Sender<io::Result<Bytes>>,
     stall: Duration,
     low_space: impl Future<Output = String>,
@@ -96,7 +145,7 @@ async fn stream(
 
 async fn send_pages(
     env: &Env,
-    mut exporter: Exporter,
+    (mut exporter, salvage): Reading,
     sender: mpsc::Sender<io::Result<Bytes>>,
     stall: Duration,
 ) -> Result<(), String> {
@@ -112,11 +161,16 @@ async fn send_pages(
             .map_err(|gone| gone.to_string())?;
         let page = match page {
             Ok(Some(page)) if page.is_empty() => continue,
-            Ok(Some(page)) => page,
+            Ok(Some(page)) => match &salvage {
+                Some(salvage) => with_skipped(page, salvage),
+                None => page,
+            },
             Ok(None) => return Ok(()),
             Err(error) => {
-                env.tasks.fail(Fatal::new(error.to_string()));
-                return Err(error.to_string());
+                return Err(match &*unreadable(&env.tasks, &error).code {
+                    code::STORAGE_DAMAGED => format!("{}. {DAMAGE_ADVICE}", error.0),
+                    _ => error.to_string(),
+                });
             }
         };
         // The first page holds the whole bundle, which a slow client needs long for, so each chunk
@@ -138,6 +192,18 @@ async fn send_pages(
             }
         }
     }
+}
+
+/// Lists the skipped records in the `end` line, if the page has it. The checksum excludes that line.
+fn with_skipped(page: Bytes, salvage: &Salvage) -> Bytes {
+    let lines = page.strip_suffix(b"\n").unwrap_or(&page);
+    let last = (lines.iter().rposition(|byte| *byte == b'\n')).map_or(0, |at| at + 1);
+    let Ok(Line::End(mut end)) = serde_json::from_slice(&lines[last..]) else {
+        return page;
+    };
+    end.skipped = salvage.skipped();
+    let line = serde_json::to_vec(&Line::End(end)).unwrap_or_default();
+    [&lines[..last], &line, b"\n"].concat().into()
 }
 
 fn given_up(why: String) -> Bytes {
@@ -187,7 +253,7 @@ mod tests {
             // Capacity for only the first of two pages.
             let (sender, mut pages) = mpsc::channel(2);
             let stall = Duration::from_millis(20);
-            stream(env.clone(), exporter, sender, stall, low_space).await;
+            stream(env.clone(), (exporter, None), sender, stall, low_space).await;
             let mut last = Bytes::new();
             while let Some(page) = pages.recv().await {
                 last = page.unwrap();

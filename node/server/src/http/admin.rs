@@ -75,6 +75,7 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::RECOVER, post(recover))
         .route(path::CATCH_UP, post(capacity::catch_up))
         .route(path::COMPACT, post(capacity::compact))
+        .route(path::SCRUB, post(capacity::scrub))
         .route(path::TUNE, post(capacity::tune))
         .route(path::LOWER_MEMORY, post(capacity::lower_memory))
         .route(path::FORK, post(fork::fork))

@@ -1,4 +1,4 @@
-//! Admin routes for snapshot catch-up, compaction, resizing and the snapshot bandwidth limit.
+//! Admin routes for snapshot catch-up, compaction, scrubs, resizing and the snapshot bandwidth limit.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use flower_api::{
     MemberId,
     admin::{OfMember, code},
     capacity::{Compact, LowerMemory, SNAPSHOT_BANDWIDTH, Tune},
+    integrity::Scrub,
     limits::MIB,
     wire::{self, Problem},
 };
@@ -56,6 +57,16 @@ pub(super) async fn compact(State(front): State<Front>, request: Request) -> Res
             .schedule_compaction()
             .await
             .map_err(|error| internal(error.to_string()))?;
+        Ok(node.group.done())
+    })
+    .await
+}
+
+pub(super) async fn scrub(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let call: Scrub = body::json(&bytes)?;
+        let node = addressed(&front, call.member)?;
+        node.group.consensus.request_scrub();
         Ok(node.group.done())
     })
     .await

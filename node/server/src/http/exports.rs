@@ -22,7 +22,7 @@ use super::{
     partitions,
     problem::{malformed, respond, set},
 };
-use crate::{service::Components, users::tokens::Api};
+use crate::{group::Contents, service::Components, users::tokens::Api};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -31,6 +31,8 @@ struct Wanted {
     cells: bool,
     #[serde(default)]
     read: Option<String>,
+    #[serde(default)]
+    salvage: bool,
 }
 
 pub(super) async fn export(State(front): State<Front>, request: Request) -> Response {
@@ -44,8 +46,12 @@ pub(super) async fn export(State(front): State<Front>, request: Request) -> Resp
         let class = explain::class(wanted.read.as_deref()).map_err(malformed)?;
         let node = front.node()?;
         require_scope(&node, &parts.uri).await?;
+        let contents = Contents {
+            cells: wanted.cells,
+            salvage: wanted.salvage,
+        };
         partitions::tenant(&node, &parts.uri)?
-            .export(wanted.cells, class, deadline)
+            .export_with(contents, class, deadline)
             .await
     };
     match opened.await {

@@ -174,6 +174,9 @@ impl Front {
                 *inner.lag_seconds.lock() = Some(progress.lag.as_secs_f64());
                 match node.group.consensus.hangs() {
                     true => Verdict::NotReady("the volume is not responding".into()),
+                    false if node.group.consensus.is_withdrawn() => {
+                        Verdict::NotReady("its state file is damaged".into())
+                    }
                     false
                         if report.lifecycle == Lifecycle::Member
                             && node.cluster.awaits_addresses() =>

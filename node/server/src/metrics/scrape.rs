@@ -86,6 +86,7 @@ pub(super) fn gather(
     memory(&mut scrape, report, observed);
     stored(&mut scrape, report, observed);
     capacity(&mut scrape, report);
+    integrity(&mut scrape, report);
     jobs(&mut scrape, observed);
     tenants.gather(&mut scrape);
     scrape.known("flower_proxied_requests_total", observed.proxied_requests);
@@ -169,6 +170,16 @@ fn tls(scrape: &mut Scrape, report: &Report) {
             "flower_tls_handshake_failures_total",
             tls.handshake_failures,
         );
+    }
+}
+
+fn integrity(scrape: &mut Scrape, report: &Report) {
+    if let Some(integrity) = &report.integrity {
+        scrape.flag("flower_storage_checksums", integrity.checksums);
+        scrape.flag("flower_storage_damaged", integrity.damage.is_some());
+        if let Some(ms) = integrity.scrub_passed_ms {
+            scrape.seconds("flower_scrub_last_success_timestamp_seconds", ms);
+        }
     }
 }
 

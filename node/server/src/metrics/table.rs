@@ -386,6 +386,21 @@ pub const METRICS: &[Metric] = &[
         "1 if the state file has the dense format.",
     ),
     gauge(
+        "flower_storage_checksums",
+        &[],
+        "1 if the state file has page checksums.",
+    ),
+    gauge(
+        "flower_storage_damaged",
+        &[],
+        "1 if the state file is known to be damaged.",
+    ),
+    gauge(
+        "flower_scrub_last_success_timestamp_seconds",
+        &[],
+        "When a scrub last found the state file intact; absent until one has since the node started.",
+    ),
+    gauge(
         "flower_snapshot_bandwidth_bytes",
         &[],
         "Limit on outgoing snapshot transfers, per second.",

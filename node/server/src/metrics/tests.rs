@@ -85,6 +85,10 @@ fn report() -> Report {
         tls: Some(tls()),
         partitioning: Some(Default::default()),
         resources: Some(resources()),
+        integrity: Some(flower_api::integrity::Integrity {
+            scrub_passed_ms: Some(1),
+            ..Default::default()
+        }),
         feature_levels: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),

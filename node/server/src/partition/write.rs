@@ -111,6 +111,9 @@ impl Writer {
         permit: MemoryPermit,
         deadline: Mono,
     ) -> Result<Reply, Refusal> {
+        if self.0.gate.consensus.is_withdrawn() {
+            return Err(Refusal::NotLeading);
+        }
         // Every mutation arrives here, so its rate is limited for the group as a whole.
         // The leases of scheduled actions must not lapse when a tenant has used up its calls.
         if let Command::Mutate(call) = &work

@@ -13,7 +13,7 @@ use crate::{
     backup::Backups,
     capacity::Monitor,
     cluster::Coordinator,
-    env::Fatal,
+    env::{Fatal, Tasks},
     group::{Group, builds, jobs},
     host::footprint::Meter,
     metrics::{CacheUse, FileUse, Observed},
@@ -38,12 +38,17 @@ impl Status {
     }
 
     pub fn report_at(&self, view: &StateView, verdict: Option<String>) -> Result<Report, Fatal> {
-        let unreadable = |e: ViewError| Fatal::new(e.to_string());
-        view.try_totals().map_err(unreadable)?;
+        // The operator needs the report of a damaged member, so what is unreadable is left out.
+        fn or<T>(tasks: &Tasks, read: Result<T, ViewError>, unknown: T) -> Result<T, Fatal> {
+            read.or_else(|error| tasks.tolerate(&error).map(|()| unknown))
+        }
+        let tasks = &self.group.env.tasks;
+        or(tasks, view.try_totals().map(drop), ())?;
         let consensus = self.group.consensus.report_at(view);
-        let formed = view.get(Space::Meta, meta::FORMED).map_err(unreadable)?;
-        let owner = prepare::owner(view).map_err(unreadable)?;
-        let deployment = self.deployment(view).map_err(unreadable)?;
+        let formed = view.get(Space::Meta, meta::FORMED);
+        let formed = or(tasks, formed.map(|mark| mark.is_some()), true)?;
+        let owner = or(tasks, prepare::owner(view), None)?;
+        let deployment = or(tasks, self.deployment(view), None)?;
         Ok(Report {
             identity: self.group.identity(),
             role: consensus.role,
@@ -53,7 +58,7 @@ impl Status {
             configuration: consensus.configuration,
             positions: consensus.positions,
             followers: consensus.followers,
-            formed: formed.is_some(),
+            formed,
             recovery: self.group.consensus.me().recovery(),
             owner,
             deployment,
@@ -67,6 +72,7 @@ impl Status {
             disk: self.group.consensus.disk(),
             capacity: Some(self.capacity.report()),
             resources: Some(self.capacity.resources()),
+            integrity: Some(self.group.consensus.integrity()),
             backup: Some(self.backups.status(view)),
             tls: self.group.env.net.tls().map(|tls| tls.status()),
             partitioning: self.cluster.partitioning(view).ok(),

@@ -1,15 +1,21 @@
-//! The sending side of a snapshot: encodes a view as frames.
+//! The sending side of a snapshot: encodes a view as frames. It ends with an error instead of the
+//! trailer if the records do not match the state checksum.
 
 use std::{ops::Bound, sync::Arc};
 
 use bytes::{BufMut, Bytes};
 use flower_api::limits::FRAME_BYTES;
-use flower_engine::{Direction, Space, View};
+use flower_engine::{Direction, Space, View, ViewError};
 use serde::Serialize;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::{FORMAT, HASH_BYTES, HEADER, Header, MAGIC, PIECE, RUN, TRAILER, Trailer};
-use crate::{disk::FileName, error::Fatal, view::StateView};
+use crate::{
+    damage,
+    disk::FileName,
+    error::Fatal,
+    view::{StateView, Totals},
+};
 
 /// Room for frame kind, space, lengths and hash.
 const FRAME_OVERHEAD: usize = 64;
@@ -19,7 +25,7 @@ pub struct ImageReader {
     view: Arc<StateView>,
     stage: Stage,
     hash: Xxh3,
-    records: u64,
+    totals: Totals,
     sent_bytes: u64,
 }
 
@@ -45,7 +51,7 @@ impl ImageReader {
             view,
             stage: Stage::Header,
             hash: Xxh3::new(),
-            records: 0,
+            totals: Totals::default(),
             sent_bytes: 0,
         }
     }
@@ -75,7 +81,7 @@ impl ImageReader {
                     self.stage = Self::enter(0);
                     return self.header().map(Some);
                 }
-                Stage::Trailer => return Ok(Some(self.trailer())),
+                Stage::Trailer => return self.trailer().map(Some),
                 Stage::Space { space, from } => {
                     if let Some(frame) = self.run(space, from.as_ref().map(Vec::as_slice))? {
                         return Ok(Some(frame));
@@ -101,7 +107,7 @@ impl ImageReader {
                 .view
                 .membership_position()
                 .zip(self.view.membership().map(|bytes| bytes.to_vec())),
-            totals: *totals.map_err(|e| Fatal::with(FileName::State, "reading a snapshot", e))?,
+            totals: *totals.map_err(|e| unreadable(&e))?,
         };
         let mut body = MAGIC.to_vec();
         body.push(FORMAT);
@@ -109,12 +115,16 @@ impl ImageReader {
         Ok(self.seal(HEADER, &body))
     }
 
-    fn trailer(&mut self) -> Bytes {
+    fn trailer(&mut self) -> Result<Bytes, Fatal> {
+        if self.totals != *self.view.totals() {
+            self.view.record_damage(damage::WRONG_TOTALS);
+            return Err(unreadable(&damage::view_error(damage::WRONG_TOTALS)));
+        }
         let trailer = Trailer {
-            records: self.records,
+            records: self.totals.all_records(),
             hash: self.hash.digest128(),
         };
-        self.seal(TRAILER, &encoded(&trailer))
+        Ok(self.seal(TRAILER, &encoded(&trailer)))
     }
 
     /// The next frame of one space's records; `None` when the space is exhausted.
@@ -125,13 +135,13 @@ impl ImageReader {
             let size = key.len() + value.len() + 2 * size_of::<u32>() + FRAME_OVERHEAD;
             let fits = (body.len() + size) as u64 <= FRAME_BYTES;
             if fits {
-                self.records += 1;
+                self.totals.add(space, key, value);
                 body.put_u32(key.len() as u32);
                 body.put_u32(value.len() as u32);
                 body.extend_from_slice(key);
                 body.extend_from_slice(value);
             } else if body.len() == 1 {
-                self.records += 1;
+                self.totals.add(space, key, value);
                 let (key, rest) = (key.to_vec(), Bytes::copy_from_slice(value));
                 next = Stage::Piece { space, key, rest };
             } else {
@@ -143,7 +153,7 @@ impl ImageReader {
         let scanned = self
             .view
             .scan(space, from, Bound::Unbounded, Direction::Forward, visit);
-        scanned.map_err(|e| unreadable(space, e))?;
+        scanned.map_err(|e| unreadable(&e))?;
         self.stage = next;
         Ok((body.len() > 1).then(|| self.seal(RUN, &body)))
     }
@@ -184,12 +194,11 @@ impl Iterator for ImageReader {
     }
 }
 
-fn unreadable(space: Space, error: impl std::fmt::Display) -> Fatal {
-    Fatal::with(
-        FileName::State,
-        format_args!("reading table {space} for a snapshot"),
-        error,
-    )
+fn unreadable(error: &ViewError) -> Fatal {
+    match damage::is_damage(error) {
+        true => Fatal::new(format!("cannot take a snapshot: {}", error.0)),
+        false => Fatal::with(FileName::State, "reading a snapshot", error),
+    }
 }
 
 fn encoded<T: Serialize>(value: &T) -> Vec<u8> {

@@ -21,8 +21,9 @@ use super::{
 use crate::{
     backend::{self, OpenFile},
     dense,
-    disk::{Disk, FileName},
+    disk::{Disk, FileName, wanted_checksums},
     error::Fatal,
+    pages,
     record::LogPosition,
     state::{self, Checkpointed, State},
     tables,
@@ -54,6 +55,8 @@ pub struct Receiving {
     last: Option<(Space, Vec<u8>)>,
     /// The file's format; `None` leaves it to the group.
     wanted: Option<StorageFormat>,
+    /// Whether it gets page checksums; `None` leaves that to the group.
+    checksums: Option<bool>,
 }
 
 /// A complete, verified snapshot that is not yet durable.
@@ -75,7 +78,7 @@ impl Drop for Receiving {
     fn drop(&mut self) {
         if self.close() {
             // If this fails, the next transfer or start removes the file.
-            let _ = self.disk.remove(FILE);
+            let _ = pages::remove_incoming(&*self.disk);
         }
     }
 }
@@ -87,11 +90,12 @@ impl Receiving {
     /// When the disk fails.
     pub fn start(disk: Arc<dyn Disk>, cache_bytes: u64) -> Result<Self, Fatal> {
         let failed = |e: &dyn std::fmt::Display| Fatal::with(FILE, "starting a snapshot", e);
-        disk.remove(FILE).map_err(|e| failed(&e))?;
+        pages::remove_incoming(&*disk).map_err(|e| failed(&e))?;
         let found = backend::open(&*disk, FILE, cache_bytes, &state::make_tables)
             .map_err(|e| failed(&e))?;
         Ok(Self {
             wanted: disk.storage_format(),
+            checksums: wanted_checksums(&*disk),
             last: None,
             disk,
             file: Some(found.open),
@@ -105,16 +109,20 @@ impl Receiving {
         })
     }
 
-    /// Removes the file of an interrupted transfer.
+    /// Gives the file page checksums unless the settings forbid them, as in a new group.
+    #[must_use]
+    pub fn preferring_checksums(mut self) -> Self {
+        self.checksums.get_or_insert(true);
+        self
+    }
+
+    /// Removes the file of an interrupted transfer, or completes an interrupted installation.
     ///
     /// # Errors
     /// When the disk fails.
     pub fn remove_stray(disk: &dyn Disk) -> Result<(), Fatal> {
         let failed = |e| Fatal::with(FILE, "removing an incomplete snapshot", e);
-        if disk.len(FILE).map_err(failed)?.is_some() {
-            disk.remove(FILE).map_err(failed)?;
-        }
-        Ok(())
+        pages::remove_incoming(disk).map_err(failed)
     }
 
     /// Closes the file. Returns false if it was already closed.
@@ -243,6 +251,9 @@ impl Receiving {
             self.last = Some((space, key.to_vec()));
         }
         let failed = |e: redb::Error| Fatal::with(FILE, "receiving a snapshot", e);
+        if space != Space::Meta && dense::is_undecided(&self.totals) {
+            self.choose_checksums().map_err(failed)?;
+        }
         let (totals, wanted) = (self.totals, self.wanted);
         let txn = self.transaction().map_err(failed)?;
         let written = match dense::Writer::open(txn, space, &totals, wanted).map_err(failed)? {
@@ -261,6 +272,13 @@ impl Receiving {
             self.uncommitted += (key.len() + value.len()) as u64;
         }
         Ok(())
+    }
+
+    /// Call it once the metadata has arrived.
+    fn choose_checksums(&mut self) -> Result<(), redb::Error> {
+        self.transaction()?;
+        let txn = self.txn.as_ref().ok_or(redb::Error::DatabaseClosed)?;
+        (self.open_file()?).choose_checksums(txn, &*self.disk, FILE, self.checksums)
     }
 
     fn transaction(&mut self) -> Result<&WriteTransaction, redb::Error> {
@@ -299,6 +317,10 @@ impl Receiving {
                  changed",
             ));
         }
+        if dense::is_undecided(&self.totals) {
+            let chosen = self.choose_checksums();
+            chosen.map_err(|e| Fatal::with(FILE, "receiving a snapshot", e))?;
+        }
         self.commit()?;
         Ok(())
     }
@@ -317,6 +339,7 @@ impl Verified {
         let failed = |e: ImageError| Fatal::new(format!("cannot copy the state: {e}"));
         let mut receiving = Receiving::start(disk, cache_bytes)?;
         receiving.wanted = receiving.wanted.or(view.storage_format());
+        receiving.checksums.get_or_insert(view.has_checksums());
         for frame in ImageReader::new(view) {
             match receiving.accept(&frame?).map_err(failed)? {
                 Received::More(more) => receiving = *more,
@@ -365,11 +388,7 @@ impl Verified {
             return Err(state.fail("syncing a snapshot", e));
         }
         self.receiving.close();
-        let disk = &self.receiving.disk;
-        let renamed = disk
-            .rename(FILE, FileName::State)
-            .and_then(|()| disk.sync_dir());
-        if let Err(e) = renamed {
+        if let Err(e) = pages::install(&*self.receiving.disk) {
             return Err(state.fail("replacing the state with a snapshot", e));
         }
         state.replace_file()
@@ -399,6 +418,7 @@ impl Verified {
             images,
         };
         state::put_standing(&txn, &standing)?;
+        receiving.open_file()?.pages.mark_complete()?;
         txn.commit()?;
         Ok(())
     }

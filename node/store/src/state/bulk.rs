@@ -47,7 +47,7 @@ pub(crate) fn write_run(
 }
 
 /// Accounts for a write that replaces `old`.
-fn count(
+pub(super) fn count(
     write @ Write { space, key, value }: &Write,
     old: Option<&[u8]>,
     totals: &mut Totals,

@@ -67,7 +67,8 @@ impl State {
     pub fn begin_checkpoint(&mut self, log: Flushed) -> Result<Option<Checkpoint>, Fatal> {
         self.usable()?;
         assert!(!self.is_checkpointing(), "two checkpoints at once");
-        let Some(position) = self.applied().filter(|at| Some(*at) != self.durable) else {
+        let is_due = self.applied() != self.durable || self.open.damage.unsaved().is_some();
+        let Some(position) = self.applied().filter(|_| is_due) else {
             return Ok(None);
         };
         assert!(
@@ -99,6 +100,7 @@ impl State {
         self.durable = Some(checkpoint.position);
         self.measured = measured.or(self.measured);
         self.checkpoints += 1;
+        self.synced = true;
         Ok(self.checkpointed())
     }
 

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use flower_engine::Patch;
-use redb::Durability;
+use flower_engine::{Patch, View, Write};
+use redb::{Durability, WriteTransaction};
 
-use super::{State, put_membership, put_standing, write_run};
+use super::{FILE, State, bulk::count, put_membership, put_standing, write_run};
 use crate::{
     backend::OpenFile,
+    damage, dense,
+    disk::{Disk, wanted_checksums},
     error::Fatal,
+    overflow,
     record::{LogPosition, last_writes},
     sizes::{Changes, Sizes},
     view::{StateView, Totals},
@@ -31,6 +34,7 @@ pub(super) struct Buffer {
 /// A commit that has begun. Until it is finished, the caller may only [buffer](State::buffer)
 /// entries: no other commit, checkpoint or snapshot installation may start.
 pub struct Commit {
+    disk: Arc<dyn Disk>,
     open: Arc<OpenFile>,
     view: Arc<StateView>,
     membership: Option<(LogPosition, Bytes)>,
@@ -47,25 +51,93 @@ impl Commit {
     }
 
     fn try_write(&self) -> Result<(Totals, Arc<Sizes>), redb::Error> {
-        let (sizes, mut changes) = (self.view.sizes(), Changes::default());
+        let writes = last_writes(self.view.buffered());
+        if !self.view.committed().has_overflow() {
+            match self.commit(|txn, tally| self.write_tables(txn, &writes, tally)) {
+                Err(error) if self.open.damage.record_error(&error) => {}
+                result => return result,
+            }
+        }
+        self.commit(|txn, tally| self.write_overflow(txn, &writes, tally))
+    }
+
+    /// Commits what `write` does, with the state's metadata.
+    fn commit(
+        &self,
+        write: impl FnOnce(&WriteTransaction, &mut Tally) -> Result<(), redb::Error>,
+    ) -> Result<(Totals, Arc<Sizes>), redb::Error> {
         let mut standing = self.view.standing().clone();
+        let mut tally = Tally {
+            totals: standing.totals,
+            changes: Changes::default(),
+        };
         let mut txn = self.open.db.begin_write()?;
         txn.set_durability(Durability::None)?;
-        for run in last_writes(self.view.buffered()).chunk_by(|a, b| a.space == b.space) {
-            let resized = &mut |write: &_, bytes| sizes.note(&mut changes, write, bytes);
-            write_run(&txn, self.open.wanted, run, &mut standing.totals, resized)?;
+        if let Err(error) = damage::contain(|| write(&txn, &mut tally)) {
+            damage::contain(|| Ok(txn.abort()?))?;
+            return Err(error);
         }
         if let Some((position, bytes)) = &self.membership {
             put_membership(&txn, *position, bytes)?;
         }
+        standing.totals = tally.totals;
         put_standing(&txn, &standing)?;
         txn.commit()?;
-        let sizes = match changes.is_empty() {
-            true => sizes.clone(),
-            false => Arc::new(sizes.with(changes)),
+        let sizes = match tally.changes.is_empty() {
+            true => self.view.sizes().clone(),
+            false => Arc::new(self.view.sizes().with(tally.changes)),
         };
         Ok((standing.totals, sizes))
     }
+
+    fn write_tables(
+        &self,
+        txn: &WriteTransaction,
+        writes: &[&Write],
+        Tally { totals, changes }: &mut Tally,
+    ) -> Result<(), redb::Error> {
+        let is_small = dense::is_undecided(totals);
+        let mut write = |writes: &[&Write], totals: &mut Totals| {
+            let resized = &mut |write: &_, bytes| self.view.sizes().note(changes, write, bytes);
+            let mut runs = writes.chunk_by(|a, b| a.space == b.space);
+            runs.try_for_each(|run| write_run(txn, self.open.wanted, run, totals, resized))
+        };
+        let mut ahead = writes;
+        if let Some(scrub) = &mut *self.open.scrub.lock() {
+            let (behind, before);
+            (behind, ahead) = writes.split_at(writes.partition_point(|one| scrub.has_read(one)));
+            before = *totals;
+            write(behind, totals)?;
+            scrub.adjust(&before, totals);
+        }
+        write(ahead, totals)?;
+        if is_small {
+            let wanted = wanted_checksums(&*self.disk);
+            self.open.choose_checksums(txn, &*self.disk, FILE, wanted)?;
+        }
+        Ok(())
+    }
+
+    /// The totals become estimates, because some of the replaced records are unreadable.
+    fn write_overflow(
+        &self,
+        txn: &WriteTransaction,
+        writes: &[&Write],
+        Tally { totals, changes }: &mut Tally,
+    ) -> Result<(), redb::Error> {
+        let resized = &mut |write: &_, bytes| self.view.sizes().note(changes, write, bytes);
+        for write in writes {
+            let old = self.view.committed().get(write.space, &write.key);
+            count(write, old.ok().flatten().as_deref(), totals, resized);
+        }
+        overflow::write(txn, writes)
+    }
+}
+
+/// What the writes of a commit add up to.
+struct Tally {
+    totals: Totals,
+    changes: Changes,
 }
 
 impl State {
@@ -95,6 +167,7 @@ impl State {
 
     fn take_buffer(&mut self) -> Commit {
         Commit {
+            disk: self.disk.clone(),
             open: self.open.clone(),
             view: self.view(),
             membership: std::mem::take(&mut self.buffer).membership,
@@ -104,6 +177,7 @@ impl State {
     fn publish(&mut self, CommitResult(result): CommitResult, what: &str) -> Result<(), Fatal> {
         let (totals, sizes) = result.map_err(|e| self.fail(what, e))?;
         self.standing.totals = totals;
+        self.synced = false;
         let committed = self.committed_view(what, Some(sizes))?;
         let (patches, membership) = (self.buffer.patches.clone(), self.buffer.membership.clone());
         self.views

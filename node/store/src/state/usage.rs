@@ -3,7 +3,7 @@
 
 use flower_api::capacity::StorageFormat;
 
-use crate::{backend::OpenFile, view::StateView};
+use crate::{backend::OpenFile, damage, view::StateView};
 
 /// Files up to this size are measured.
 pub(super) const MEASURED_FILE_BYTES: u64 = 32 << 20;
@@ -34,9 +34,14 @@ fn record_bytes(view: &StateView) -> u64 {
 
 impl Usage {
     pub fn measure(open: &OpenFile) -> Option<Self> {
+        if open.damage.get().is_some() {
+            return None;
+        }
         let txn = open.db.begin_write().ok()?;
-        let stats = txn.stats().ok()?;
-        txn.abort().ok()?;
+        let stats = damage::contain(|| Ok(txn.stats()?));
+        let aborted = damage::contain(|| Ok(txn.abort()?));
+        let record = |error: &redb::Error| _ = open.damage.record_error(error);
+        let stats = stats.inspect_err(record).ok().filter(|_| aborted.is_ok())?;
         Some(Self {
             allocated: stats.allocated_pages() * stats.page_size() as u64,
             fragmented: stats.fragmented_bytes(),

@@ -9,34 +9,95 @@ use bytes::Bytes;
 use flower_engine::{Direction, Space, View, ViewError};
 use redb::{ReadOnlyTable, ReadTransaction};
 
-use crate::{backend::OpenFile, dense, tables};
+use crate::{
+    backend::OpenFile,
+    damage, dense,
+    overflow::{Overflow, Visit},
+    tables,
+};
+
+type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
 
 /// The cached last key of a receipt shard. An empty shard has an empty key.
 type LastKey = OnceLock<Box<[u8]>>;
 
 pub(crate) struct Stored {
     // Declared first, so that the transaction ends before the file closes.
-    tables: Vec<ReadOnlyTable<&'static [u8], &'static [u8]>>,
+    /// Each table, or why its root is unreadable.
+    tables: Vec<Result<Table, String>>,
+    overflow: Option<Overflow>,
     /// The size of the blocks, if the file is dense.
     pub block_bytes: Option<u64>,
     /// Indexed by first byte, which is a receipt's shard.
     last_receipts: Box<[LastKey]>,
     /// Keeps the file open, even after a snapshot has replaced it. `None` if the owner does that.
-    _file: Option<Arc<OpenFile>>,
+    pub file: Option<Arc<OpenFile>>,
 }
 
 impl Stored {
     pub fn open(txn: &ReadTransaction, file: Option<&Arc<OpenFile>>) -> Result<Self, redb::Error> {
-        let tables = Space::ALL
-            .iter()
-            .map(|space| txn.open_table(tables::of_space(*space)))
-            .collect::<Result<_, _>>()?;
+        let open =
+            |space: Space| match damage::contain(|| Ok(txn.open_table(tables::of_space(space))?)) {
+                Ok(table) => Ok(Ok(table)),
+                Err(error) => damage::cause(&error).map(Err).ok_or(error),
+            };
         Ok(Self {
-            tables,
+            tables: Space::ALL.into_iter().map(open).collect::<Result<_, _>>()?,
+            overflow: Overflow::open(txn)?,
             block_bytes: dense::block_bytes(&txn.open_table(tables::OWN)?)?,
             last_receipts: (0..=u8::MAX).map(|_| LastKey::new()).collect(),
-            _file: file.cloned(),
+            file: file.cloned(),
         })
+    }
+
+    pub fn has_overflow(&self) -> bool {
+        self.overflow.is_some()
+    }
+
+    /// Runs a read of `space`, and records any damage that it finds.
+    fn read<T>(
+        &self,
+        space: Space,
+        read: impl FnOnce() -> Result<T, redb::Error>,
+    ) -> Result<T, ViewError> {
+        damage::contain(read).map_err(|error| {
+            let Some(why) = damage::cause(&error) else {
+                return ViewError(format!("table {space}: {error}"));
+            };
+            let why = format!("table {space}: {why}");
+            self.file.iter().for_each(|file| file.damage.record(&why));
+            damage::view_error(&why)
+        })
+    }
+
+    fn table(&self, space: Space) -> Result<&Table, redb::Error> {
+        let table = self.tables[space as usize].as_ref();
+        table.map_err(|why| redb::Error::Corrupted(why.clone()))
+    }
+
+    fn scan_table(
+        &self,
+        space: Space,
+        bounds: (Bound<&[u8]>, Bound<&[u8]>),
+        direction: Direction,
+        visit: Visit<'_>,
+    ) -> Result<(), redb::Error> {
+        let table = self.table(space)?;
+        if self.has_blocks(space) {
+            return dense::scan(table, bounds, direction, visit);
+        }
+        let mut range = table.range::<&[u8]>(bounds)?;
+        loop {
+            let next = match direction {
+                Direction::Forward => range.next(),
+                Direction::Backward => range.next_back(),
+            };
+            let Some(next) = next else { return Ok(()) };
+            let (key, value) = next?;
+            if !visit(key.value(), value.value()) {
+                return Ok(());
+            }
+        }
     }
 
     fn has_blocks(&self, space: Space) -> bool {
@@ -77,13 +138,19 @@ impl View for Stored {
         if space == Space::Receipts && self.is_after_receipts(key)? {
             return Ok(None);
         }
-        let table = &self.tables[space as usize];
-        if self.has_blocks(space) {
-            return dense::get(table, key).map_err(|e| unreadable(space, e));
-        }
-        let found = table.get(key);
-        let found = found.map_err(|e| unreadable(space, e))?;
-        Ok(found.map(|raw| Bytes::copy_from_slice(raw.value())))
+        self.read(space, || {
+            if let Some(overflow) = &self.overflow
+                && let Some(written) = overflow.get(space, key)?
+            {
+                return Ok(written);
+            }
+            let table = self.table(space)?;
+            if self.has_blocks(space) {
+                return dense::get(table, key);
+            }
+            let found = table.get(key)?;
+            Ok(found.map(|raw| Bytes::copy_from_slice(raw.value())))
+        })
     }
 
     fn scan(
@@ -97,24 +164,12 @@ impl View for Stored {
         if is_empty_range(from, to) {
             return Ok(());
         }
-        let table = &self.tables[space as usize];
-        if self.has_blocks(space) {
-            let scanned = dense::scan(table, (from, to), direction, visit);
-            return scanned.map_err(|e| unreadable(space, e));
-        }
-        let range = table.range::<&[u8]>((from, to));
-        let mut range = range.map_err(|e| unreadable(space, e))?;
-        loop {
-            let next = match direction {
-                Direction::Forward => range.next(),
-                Direction::Backward => range.next_back(),
-            };
-            let Some(next) = next else { return Ok(()) };
-            let (key, value) = next.map_err(|e| unreadable(space, e))?;
-            if !visit(key.value(), value.value()) {
-                return Ok(());
-            }
-        }
+        let visit = &mut |key: &[u8], value: &[u8]| damage::release(|| visit(key, value));
+        let scan_table = |visit: Visit<'_>| self.scan_table(space, (from, to), direction, visit);
+        self.read(space, || match &self.overflow {
+            Some(overflow) => overflow.scan(space, (from, to), direction, scan_table, visit),
+            None => scan_table(visit),
+        })
     }
 }
 
@@ -127,8 +182,4 @@ fn is_empty_range(from: Bound<&[u8]>, to: Bound<&[u8]>) -> bool {
         ) => from >= to,
         _ => false,
     }
-}
-
-fn unreadable(space: Space, error: impl std::fmt::Display) -> ViewError {
-    ViewError(format!("table {space}: {error}"))
 }

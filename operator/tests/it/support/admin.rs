@@ -307,6 +307,7 @@ impl Group {
             backup: (!self.released).then(|| self.backup.clone()),
             tls: node.tls.clone(),
             resources: node.resources,
+            integrity: None,
             feature_levels: self.feature_levels,
             capacity: self.reports_capacity.then(|| node.capacity.clone()),
             state_checksum: format!("{:x}", node.log + u64::from(node.diverged)),

@@ -161,6 +161,7 @@ impl Case {
             full_repairs: 0,
             partitioning: None,
             resources: None,
+            integrity: None,
             feature_levels: None,
             backup: None,
             tls: None,

@@ -181,6 +181,13 @@ impl Consensus {
         self.hand_to(best).await.map(|_| Some(best))
     }
 
+    /// Transfers leadership to a voter, once it has caught up.
+    pub(crate) async fn hand_over_to(&self, member: MemberId) -> Result<Done, Problem> {
+        let _alone = self.0.changing.lock().await;
+        self.caught_up(member).await?;
+        self.hand_to(member).await
+    }
+
     async fn hand_to(&self, member: MemberId) -> Result<Done, Problem> {
         if self
             .0

@@ -18,6 +18,7 @@ pub(super) async fn run(env: Env, state: StateStore) -> Result<(), Fatal> {
             }
             match state.measure().await {
                 Ok(took) => env.sleep(MIN_PAUSE.max(took * PAUSE_FACTOR)).await,
+                Err(_) if state.view().damage().is_some() => state.replaced().await,
                 Err(error) => return Fatal::new(format!("cannot measure the partitions: {error}")),
             }
         }

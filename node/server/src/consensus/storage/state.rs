@@ -10,9 +10,10 @@ use std::{
     time::Duration,
 };
 
-use flower_api::Revision;
+use flower_api::{Revision, integrity::ChecksumSample};
 use flower_store::{
-    Applied, Checkpointed, LogPosition, Payload, State, StateStats, StateView, Verified, Views,
+    Applied, Checkpointed, LogPosition, Payload, ScrubProgress, State, StateStats, StateView,
+    Verified, Views,
     sabotage::{Break, is_broken},
 };
 use futures::{Stream, StreamExt};
@@ -46,6 +47,9 @@ const COUNT_LIMIT: Duration = Duration::from_millis(500);
 const CHECKPOINT_BUFFER_BYTES: u64 = 2 << 20;
 /// How long a checkpoint waits for its log before it asks again.
 const LOG_WAIT: Duration = Duration::from_millis(5);
+
+/// The state checksum is sampled at the multiples of this index.
+const SAMPLE_EVERY: u64 = 4_096;
 
 /// The applied position of the state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -93,6 +97,8 @@ struct Shared {
     replay_until: Option<u64>,
     replayed: AtomicU64,
     stats: Mutex<StateStats>,
+    /// The state whose checksum is to be sampled.
+    sampled: Mutex<Option<Arc<StateView>>>,
     /// Recently written keys, recorded before any view shows the writes.
     recent: Recent,
     /// Set for openraft's test suite, which applies entries that are in no log.
@@ -136,6 +142,7 @@ impl StateStore {
             replay_until,
             replayed: AtomicU64::new(0),
             stats: Mutex::new(stats),
+            sampled: Mutex::default(),
             recent: Recent::new(recent_bytes, at),
             #[cfg(test)]
             without_log: std::sync::atomic::AtomicBool::new(false),
@@ -220,6 +227,24 @@ impl StateStore {
         self.on_lane(step).await?.map_err(io::Error::other)
     }
 
+    /// Runs a step of a scrub between two commits. Returns also the time that it took.
+    pub(crate) async fn scrub(&self, restart: bool) -> io::Result<(ScrubProgress, Duration)> {
+        let step = move |shared: &Shared| {
+            let (begun, step) = (shared.env.clock.mono(), shared.state.lock().scrub_step());
+            Ok((step.run(restart)?, shared.env.clock.mono() - begun))
+        };
+        self.on_lane(step).await
+    }
+
+    /// The checksum at the last sampled entry, if one was applied since the previous call.
+    pub(crate) async fn take_sample(&self) -> Option<ChecksumSample> {
+        let view = self.0.sampled.lock().take()?;
+        let index = view.applied()?.index;
+        let compute = move |_: &Shared| Ok(view.try_totals().map(|totals| totals.checksum));
+        let checksum = format!("{:032x}", self.on_lane(compute).await.ok()?.ok()?);
+        Some(ChecksumSample { index, checksum })
+    }
+
     /// Log entries replayed since startup.
     pub(crate) fn replayed(&self) -> u64 {
         self.0.replayed.load(Ordering::Relaxed)
@@ -264,7 +289,8 @@ impl StateStore {
         let turn = self.0.turn.clone().lock_owned().await;
         let applied = self.view().applied();
         let current = *self.0.checkpointed.borrow();
-        if let Some(current) = current.filter(|c| c.position() == applied) {
+        let is_damaged = self.view().damage().is_some();
+        if let Some(current) = current.filter(|c| c.position() == applied && !is_damaged) {
             return Ok(current);
         }
         #[cfg(test)]
@@ -418,6 +444,10 @@ impl Shared {
                 self.replayed.fetch_add(1, Ordering::Relaxed);
             }
             bytes += step(&mut state, entry.position, &entry.payload)?.bytes;
+            if entry.position.index.is_multiple_of(SAMPLE_EVERY) && state.view().damage().is_none()
+            {
+                *self.sampled.lock() = Some(state.view());
+            }
             responders.extend(entry.responder);
         }
         let full = state.is_full();

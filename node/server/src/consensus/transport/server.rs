@@ -41,10 +41,14 @@ use crate::{
     consensus::{
         Raft, Timing,
         clock::AgreedClock,
+        damage,
         failover::Failover,
         members::identity::Admission,
         snapshot::receive::Receiver,
-        storage::space::{self, Space},
+        storage::{
+            space::{self, Space},
+            state::StateStore,
+        },
         ticks,
         types::{WireVote, decode, encode, entry, log_id, position},
     },
@@ -67,6 +71,8 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Server {
     pub(crate) env: Env,
     pub(crate) clock: Arc<AgreedClock>,
+    pub(crate) integrity: Arc<damage::Monitor>,
+    pub(crate) state: StateStore,
     pub(crate) raft: Raft,
     pub(crate) links: Arc<Links>,
     pub(crate) space: Space,
@@ -314,6 +320,11 @@ impl Server {
             }
             Request::Fence => return Ok(self.fence().await),
             Request::Clock => return Ok(Response::Clock(self.clock.own_ms())),
+            Request::Health { damaged_for } => {
+                let since = Mono(self.env.clock.mono().0.saturating_sub(damaged_for));
+                let is_damaged = self.state.view().damage().is_some();
+                return Ok(Response::Health(self.integrity.health(is_damaged, since)));
+            }
         };
         Ok(answer.unwrap_or_else(|error| Response::Failed(error.to_string())))
     }

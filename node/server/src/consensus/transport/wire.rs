@@ -1,7 +1,7 @@
 //! Peer messages and their framing. A frame's length is checked before it is read, and a malformed
 //! frame closes the connection.
 
-use std::io;
+use std::{io, time::Duration};
 
 use bytes::Bytes;
 use flower_api::limits::{FRAME_BYTES, PEER_MESSAGE_BYTES};
@@ -67,6 +67,18 @@ pub(crate) enum Request {
     Fence,
     /// The member's wall clock. Older releases close the connection, so it needs its own.
     Clock,
+    /// The health of the member's state file, asked by one whose own has been damaged this long.
+    /// Older releases close the connection.
+    Health { damaged_for: Duration },
+}
+
+/// The health of a member's state file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Health {
+    /// No damage is known. Whether a scrub has passed since the asking member found its damage.
+    Sound { scrubbed: bool },
+    /// Whether the member serves all the same.
+    Damaged { serving: bool },
 }
 
 /// Entries of the leader's log.
@@ -108,6 +120,8 @@ pub(crate) enum Response {
     Failed(String),
     /// To `Clock`: Unix milliseconds.
     Clock(u64),
+    /// To `Health`.
+    Health(Health),
 }
 
 /// The outcome of an append.

@@ -50,6 +50,7 @@ pub(super) async fn metrics(State(front): State<Front>) -> Response {
             drop(view);
             let tenants = match node.cluster.tenants(&mut observed.jobs).await {
                 Ok(tenants) => tenants,
+                Err(_) if report.damage().is_some() => Default::default(),
                 Err(problem) => return text(StatusCode::INTERNAL_SERVER_ERROR, problem.detail),
             };
             observed.apply_lag_seconds = *front.0.lag_seconds.lock();

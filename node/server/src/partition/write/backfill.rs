@@ -94,6 +94,15 @@ struct Task {
 
 impl Task {
     async fn run(mut self) -> Result<(), Fatal> {
+        while !self.env.tasks.is_stopping()
+            && let Err(error) = self.work().await
+        {
+            self.env.clone().pause_after(error).await?;
+        }
+        Ok(())
+    }
+
+    async fn work(&mut self) -> Result<(), ViewError> {
         let mut leadership = self.consensus.leadership();
         let env = self.env.clone();
         loop {
@@ -117,7 +126,7 @@ impl Task {
                 () = env.sleep(POLL_INTERVAL), if leads => tokio::select! {
                     biased;
                     () = env.tasks.stopping() => return Ok(()),
-                    result = self.refresh_staged() => result.map_err(|error| Fatal::new(error.to_string()))?,
+                    result = self.refresh_staged() => result?,
                 },
             }
         }
@@ -164,25 +173,22 @@ impl Task {
     }
 
     /// The next backfill to work on: that of `_`, then those of the named partitions in order.
-    fn pending(&self) -> Result<Option<Progress>, Fatal> {
+    fn pending(&self) -> Result<Option<Progress>, ViewError> {
         let view = &*self.consensus.view();
-        let find = || {
-            let named = List::Backfilling.first(view, CANDIDATES)?;
-            for partition in std::iter::once(Partition::ROOT).chain(named) {
-                if partition.refusal(view)?.is_none()
-                    && let Some(build) = deploy::pending(&partition.within(view))?
-                    && !build.is_ready()
-                {
-                    return Ok(Some(Progress {
-                        partition,
-                        since: build.since,
-                        done: build.done,
-                    }));
-                }
+        let named = List::Backfilling.first(view, CANDIDATES)?;
+        for partition in std::iter::once(Partition::ROOT).chain(named) {
+            if partition.refusal(view)?.is_none()
+                && let Some(build) = deploy::pending(&partition.within(view))?
+                && !build.is_ready()
+            {
+                return Ok(Some(Progress {
+                    partition,
+                    since: build.since,
+                    done: build.done,
+                }));
             }
-            Ok(None)
-        };
-        find().map_err(|error: ViewError| Fatal::new(error.to_string()))
+        }
+        Ok(None)
     }
 
     /// Runs one batch and adapts the batch size.

@@ -27,7 +27,7 @@ use super::{
 use crate::{
     consensus::Leadership,
     env::{Fatal, Mono},
-    net::permit::MemoryPermit,
+    net::{permit::MemoryPermit, problem::damaged},
     workers::{Class, Isolates, Report, Request},
 };
 
@@ -108,13 +108,16 @@ impl Driver {
 
     fn gain(&mut self, lead: Leadership) -> Result<(), Fatal> {
         let view = self.parts.consensus.view();
-        let read = || {
+        let read = || -> Result<_, ViewError> {
             Ok((
                 prepare::revision(&*view)?,
                 prepare::number(&*view, meta::STAMP)?,
             ))
         };
-        let (revision, stamp_ms) = read().map_err(|e: ViewError| Fatal::new(e.to_string()))?;
+        let (revision, stamp_ms) = match read() {
+            Ok(numbers) => numbers,
+            Err(error) => return self.parts.env.tasks.tolerate(&error),
+        };
         let role = format!("leadership {}", lead.term());
         let seed = self.parts.env.seeds.child(&role).rng().next_u64();
         if let Some(tracker) = self.tracker.upgrade() {
@@ -361,7 +364,10 @@ impl Driver {
                     };
                     ((queued, driver.parts.env.clock.mono()), report, Ok(outcome))
                 });
-                let outcome = outcome.map_err(|error| Fatal::new(error.to_string()))?;
+                let outcome = outcome.or_else(|error| {
+                    driver.parts.env.tasks.tolerate(&error)?;
+                    Ok::<_, Fatal>((Prepared::Refuse(damaged(&error)), Some(Arc::default())))
+                })?;
                 driver.prepared(
                     job,
                     Evaluation {

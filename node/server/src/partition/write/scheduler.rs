@@ -67,7 +67,7 @@ impl Scheduler {
                 biased;
                 () = self.env.tasks.stopping() => return Ok(()),
                 Ok(()) = leadership.changed() => {}
-                Err(error) = self.lead(), if leads => return Err(Fatal::new(error.to_string())),
+                Err(error) = self.lead(), if leads => self.env.pause_after(error).await?,
             }
         }
     }

@@ -6,7 +6,10 @@ use flower_api::{
 };
 use flower_engine::{Stamp, ViewError};
 
-use crate::env::{Env, Fatal, Tasks};
+use crate::{
+    env::{Env, Tasks},
+    net::problem::damaged,
+};
 
 /// The timestamp and seed of a read-only evaluation. `what` separates the seeds of different kinds
 /// of evaluation.
@@ -19,9 +22,12 @@ pub(crate) fn read_stamp(env: &Env, what: &str, revision: Revision) -> Stamp {
     }
 }
 
-/// Stops the node because the state cannot be read.
+/// The error for a failed read of the state. Unless the file is damaged, the node stops.
 pub(crate) fn unreadable(tasks: &Tasks, error: &ViewError) -> Box<Problem> {
-    tasks.fail(Fatal::new(error.to_string()));
+    let Err(fatal) = tasks.tolerate(error) else {
+        return damaged(error);
+    };
+    tasks.fail(fatal);
     let detail = "this node cannot read its state and is stopping; use another node";
     Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
 }

@@ -63,7 +63,7 @@ pub(super) fn mark(view: &dyn View, wanted: &Mark) -> Result<Prepared, ViewError
         Mark::Formed => {
             if view.get(Space::Meta, meta::FORMED)?.is_none() {
                 patch.put(Space::Meta, meta::FORMED, &b"1"[..]);
-                patch.put(Space::Meta, meta::DENSE, &b"1"[..]);
+                patch.put(Space::Meta, meta::DENSE, meta::DENSE_WITH_CHECKSUMS);
             }
         }
         Mark::Owner {

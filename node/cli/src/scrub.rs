@@ -1,0 +1,52 @@
+//! `flower scrub`: checks one node's state file, and waits for the result.
+
+use std::time::Duration;
+
+use flower_api::{admin::AdminApi, integrity::Scrub};
+use indicatif::ProgressBar;
+
+use super::{AdminTarget, Failure, Output, print};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) async fn scrub(target: AdminTarget, output: Output) -> Result<(), Failure> {
+    let (client, at) = target.client()?;
+    let report = client.report(&at).await?;
+    let name = report.identity.name;
+    if let Some(why) = report.identity.broken {
+        return Err(Failure::here(format!("{name} is broken: {why}")));
+    }
+    let unsupported =
+        || Failure::here(format!("{name} cannot scrub; upgrade it to 0.3.0 or later"));
+    let member = report.integrity.and(report.identity.member);
+    let member = member.ok_or_else(unsupported)?;
+    client.scrub(&at, &Scrub { member }).await?;
+    let bar = ProgressBar::new(100);
+    let integrity = loop {
+        let integrity = client
+            .report(&at)
+            .await?
+            .integrity
+            .ok_or_else(unsupported)?;
+        // A restart forgets the request, and starts a scrub of its own.
+        let has_passed = !integrity.scrub_pending && integrity.scrub_passed_ms.is_some();
+        if has_passed || integrity.damage.is_some() {
+            break integrity;
+        }
+        bar.set_position(integrity.scrub_percent.unwrap_or(0).into());
+        tokio::time::sleep(POLL_INTERVAL).await;
+    };
+    bar.finish_and_clear();
+    match (&integrity.damage, output) {
+        (Some(damage), _) => Err(Failure::here(format!(
+            "the state file of {name} is damaged: {}. Replace the member, or restore a backup if \
+             it is the only one",
+            damage.why
+        ))),
+        (None, Output::Json) => print::json(&integrity),
+        (None, Output::Text) => {
+            print::line(format!("The state file of {name} is intact."));
+            Ok(())
+        }
+    }
+}

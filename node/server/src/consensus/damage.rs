@@ -1,0 +1,265 @@
+//! What a member does once its state file is known to be damaged.
+//!
+//! It keeps voting and applying the log, so damage costs no quorum. While another member can serve
+//! in its place, it takes no calls and gives up leadership. It also asks the other voters to scrub
+//! their files, which the operator waits for before it replaces this one.
+
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    time::Duration,
+};
+
+use flower_api::{
+    MemberId,
+    integrity::{ChecksumSample, Damage, Integrity},
+};
+use flower_store::sabotage::{Fix, is_reverted};
+use futures::future::join_all;
+use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::Mutex;
+
+use super::{
+    Consensus,
+    members::plan::REACHABLE,
+    storage::scrub::Scrubs,
+    transport::wire::{Health, Request, Response},
+};
+use crate::env::{Fatal, Mono};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The state file's integrity, as this member knows it.
+#[derive(Default)]
+pub(crate) struct Monitor {
+    pub(super) scrubs: std::sync::Arc<Scrubs>,
+    withdrawn: AtomicBool,
+    /// The voters' last responses; `None` for one that is running but cannot tell.
+    peers: Mutex<BTreeMap<MemberId, Option<Health>>>,
+    sample: Mutex<Option<ChecksumSample>>,
+}
+
+impl Monitor {
+    /// The response to a member that found its damage at `since`.
+    pub(super) fn health(&self, is_damaged: bool, since: Mono) -> Health {
+        match is_damaged {
+            true => Health::Damaged {
+                serving: !self.withdrawn.load(Relaxed),
+            },
+            false => Health::Sound {
+                scrubbed: self.scrubs.require(since),
+            },
+        }
+    }
+}
+
+/// A damaged member's place in the group.
+enum Place {
+    /// It leads. These voters respond and need no snapshot, the most advanced one first.
+    Leader(Vec<MemberId>),
+    Follower(MemberId),
+    /// No leader is known. Whether there are other voters.
+    Leaderless(bool),
+}
+
+/// The voter to which a damaged leader should hand over.
+fn successor(voters: &[MemberId], peers: &BTreeMap<MemberId, Option<Health>>) -> Option<MemberId> {
+    let is_damaged = |id: &&MemberId| matches!(peers.get(id), Some(Some(Health::Damaged { .. })));
+    voters.iter().find(|id| !is_damaged(id)).copied()
+}
+
+/// Whether another member can serve in place of a damaged one. Without a leader that is unknown, so
+/// the last decision stands.
+fn others_can_serve(
+    place: &Place,
+    peers: &BTreeMap<MemberId, Option<Health>>,
+    last: Option<bool>,
+) -> bool {
+    match place {
+        Place::Leader(voters) => successor(voters, peers).is_some(),
+        Place::Follower(leader) => {
+            peers.get(leader) != Some(&Some(Health::Damaged { serving: true }))
+        }
+        Place::Leaderless(has_peers) => last.unwrap_or(*has_peers),
+    }
+}
+
+impl Consensus {
+    /// Whether this member takes no calls, because its state file is damaged and another can.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.0.integrity.withdrawn.load(Relaxed)
+    }
+
+    /// Starts a scrub of the state file, or restarts the current one.
+    pub(crate) fn request_scrub(&self) {
+        self.0.integrity.scrubs.require(self.0.env.clock.mono());
+    }
+
+    /// The state file's integrity, for the node's report.
+    pub(crate) fn integrity(&self) -> Integrity {
+        let (view, monitor) = (self.view(), &self.0.integrity);
+        let scrubbed = Some(Health::Sound { scrubbed: true });
+        let damage = view.damage().map(|why| Damage {
+            why: why.to_owned(),
+            serving: !self.is_withdrawn(),
+            verified_members: (monitor.peers.lock().iter())
+                .filter_map(|(member, health)| (*health == scrubbed).then_some(*member))
+                .collect(),
+        });
+        Integrity {
+            checksums: view.has_checksums(),
+            damage,
+            sample: monitor.sample.lock().clone(),
+            ..monitor.scrubs.report()
+        }
+    }
+
+    fn place(&self) -> Place {
+        let (metrics, me) = (self.metrics(), self.me().member);
+        let voters: Vec<_> = metrics.membership_config.voter_ids().collect();
+        match metrics.current_leader.map(MemberId) {
+            Some(leader) if leader != me => Place::Follower(leader),
+            Some(_) if self.elected().is_some() => {
+                let mut followers = self.followers(&metrics);
+                followers.retain(|one| {
+                    voters.contains(&one.member.0)
+                        && one.matched >= metrics.purged.map(|id| id.index).max(Some(0))
+                        && (one.contact_ms).is_some_and(|ms| u128::from(ms) < REACHABLE.as_millis())
+                });
+                followers.sort_by_key(|one| one.lag_entries);
+                Place::Leader(followers.iter().map(|one| one.member).collect())
+            }
+            _ => Place::Leaderless(voters.iter().any(|id| *id != me.0)),
+        }
+    }
+
+    /// Asks the other voters for their health, and so for a scrub.
+    async fn survey_health(&self, found: Mono) -> BTreeMap<MemberId, Option<Health>> {
+        let metrics = self.metrics();
+        let membership = &metrics.membership_config;
+        let question = &Request::Health {
+            damaged_for: self.0.env.clock.mono() - found,
+        };
+        let ask = |id: u64| async move {
+            let (member, address) = (MemberId(id), &membership.get_node(&id)?.address);
+            match self.0.links.survey(member, address, question).await.ok()? {
+                Response::Health(health) => Some((member, Some(health))),
+                _ => Some((member, None)),
+            }
+        };
+        let others = membership.voter_ids().filter(|id| *id != metrics.id);
+        join_all(others.map(ask))
+            .await
+            .into_iter()
+            .flatten()
+            .collect()
+    }
+
+    /// Decides whether to serve, and returns the member that should lead instead of this one.
+    fn decide(&self, is_first: bool) -> Option<MemberId> {
+        let (place, monitor) = (self.place(), &self.0.integrity);
+        let peers = monitor.peers.lock();
+        let last = (!is_first).then(|| self.is_withdrawn());
+        let withdraws = others_can_serve(&place, &peers, last);
+        monitor.withdrawn.store(withdraws, Relaxed);
+        match withdraws {
+            _ if last == Some(withdraws) => {}
+            true => warn!("taking no calls, because the state file is damaged"),
+            false => warn!("serving from a damaged state file, because no other member can"),
+        }
+        match place {
+            Place::Leader(voters) => successor(&voters, &peers),
+            _ => None,
+        }
+    }
+
+    /// Runs until a snapshot has replaced the damaged file.
+    async fn contain_damage(&self) -> Result<(), Fatal> {
+        let (env, monitor) = (&self.0.env, &self.0.integrity);
+        let (found, mut changes) = (env.clock.mono(), self.0.raft.server_metrics());
+        env.tasks.set_damaged(true);
+        self.decide(true);
+        self.checkpoint().await?;
+        while self.view().damage().is_some() {
+            let peers = self.survey_health(found).await;
+            *monitor.peers.lock() = peers;
+            if let Some(member) = self.decide(false) {
+                if let Err(problem) = self.hand_over_to(member).await {
+                    warn!(%problem, "cannot hand over to a member with a sound state file");
+                }
+            }
+            tokio::select! {
+                biased;
+                Ok(()) = changes.changed() => {
+                    self.decide(false);
+                }
+                () = env.tick(CHECK_INTERVAL) => {}
+            }
+        }
+        info!("a snapshot has replaced the damaged state file");
+        env.tasks.set_damaged(false);
+        monitor.withdrawn.store(false, Relaxed);
+        monitor.peers.lock().clear();
+        self.request_scrub();
+        Ok(())
+    }
+}
+
+/// Watches for damage, and samples the state checksum, until the node stops.
+pub(super) async fn watch(consensus: Consensus) -> Result<(), Fatal> {
+    let (env, monitor) = (&consensus.0.env, &consensus.0.integrity);
+    let rounds = async {
+        loop {
+            let damage = consensus.view().damage().map(str::to_owned);
+            if let Some(why) = damage.filter(|_| !is_reverted(Fix::DamagedMemberWithdraws)) {
+                error!(
+                    why,
+                    "the state file is damaged; see the FlowerStorageDamaged runbook"
+                );
+                consensus.contain_damage().await?;
+            }
+            if let Some(sample) = consensus.0.state.take_sample().await {
+                *monitor.sample.lock() = Some(sample);
+            }
+            tokio::select! {
+                biased;
+                () = monitor.scrubs.failed.notified() => {}
+                () = env.tick(CHECK_INTERVAL) => {}
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        () = env.tasks.stopping() => Ok(()),
+        result = rounds => result,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_member_serves_only_if_no_other_can() {
+        let (a, b) = (MemberId(1), MemberId(2));
+        let damaged = |serving| Some(Health::Damaged { serving });
+        let sound = Some(Health::Sound { scrubbed: false });
+        for (place, of_a, last, expected) in [
+            (Place::Leader(vec![]), sound, None, false),
+            (Place::Leader(vec![a]), sound, None, true),
+            // An older release cannot tell.
+            (Place::Leader(vec![a]), None, None, true),
+            (Place::Leader(vec![a]), damaged(false), Some(true), false),
+            (Place::Leader(vec![a, b]), damaged(false), None, true),
+            (Place::Follower(a), sound, Some(false), true),
+            (Place::Follower(a), damaged(false), None, true),
+            (Place::Follower(a), damaged(true), Some(true), false),
+            (Place::Leaderless(true), sound, None, true),
+            (Place::Leaderless(true), sound, Some(false), false),
+            (Place::Leaderless(false), None, None, false),
+        ] {
+            let peers = BTreeMap::from([(a, of_a)]);
+            assert_eq!(others_can_serve(&place, &peers, last), expected, "{of_a:?}");
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! Page checksums, which detect damage before redb sees a page. redb verifies its own only while it
+//! repairs a file.
+//!
+//! A second file has four bytes for each page of the first. Both are synced together, and redb
+//! overwrites no page of a durable commit, so a power cut leaves only unused pages without a match.
+
+use std::{
+    fmt, io,
+    sync::atomic::{AtomicBool, Ordering},
+};
+
+use parking_lot::RwLock;
+use redb::StorageBackend;
+use smallvec::{SmallVec, smallvec};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use crate::{
+    damage::fail_read,
+    disk::{Disk, FileName},
+    sabotage::{Fix, is_reverted},
+};
+
+const PAGE_BYTES: usize = 4096;
+const SUM_BYTES: usize = 4;
+/// redb's header, which is changed in place and has checksums of its own.
+const HEADER_BYTES: u64 = PAGE_BYTES as u64;
+/// Takes the header's place among the checksums of a snapshot that is about to be installed.
+const COMPLETE: [u8; SUM_BYTES] = *b"done";
+/// The system's error for an unreadable sector.
+const EIO: i32 = 5;
+
+type Sums = SmallVec<[u8; 4 * SUM_BYTES]>;
+
+/// The checksums of adjacent pages. Each depends on its page's place.
+fn sums_of(offset: u64, pages: &[u8]) -> Sums {
+    let numbered = pages.chunks(PAGE_BYTES).zip(offset / PAGE_BYTES as u64..);
+    numbered
+        .flat_map(|(page, number)| (xxh3_64_with_seed(page, number) as u32).to_be_bytes())
+        .collect()
+}
+
+fn place_of_sum(offset: u64) -> u64 {
+    offset / PAGE_BYTES as u64 * SUM_BYTES as u64
+}
+
+/// A redb file, and its checksums if it has them.
+pub(crate) struct PageFile {
+    file: Box<dyn StorageBackend>,
+    sums: RwLock<Option<Box<dyn StorageBackend>>>,
+    unsynced: AtomicBool,
+}
+
+impl fmt::Debug for PageFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.file.fmt(f)
+    }
+}
+
+impl PageFile {
+    /// Opens `name`. Without `checksums`, it removes those that an earlier file has left.
+    pub fn open(disk: &dyn Disk, name: FileName, checksums: bool) -> io::Result<Self> {
+        let companions = disk.checksum_files();
+        let sums = match (present(companions.as_deref(), name)?, checksums) {
+            (Some(companions), true) => Some(companions.open(name)?),
+            (Some(companions), false) => companions.remove(name).map(|()| None)?,
+            (None, false) => None,
+            (None, true) => {
+                let why = format!("{name}.checksums is missing");
+                return Err(io::Error::new(io::ErrorKind::InvalidData, why));
+            }
+        };
+        Ok(Self {
+            file: disk.open(name)?,
+            sums: RwLock::new(sums),
+            unsynced: AtomicBool::new(false),
+        })
+    }
+
+    pub fn has_checksums(&self) -> bool {
+        self.sums.read().is_some()
+    }
+
+    /// Computes the checksums of all pages, and maintains them from now on. Returns false if the
+    /// disk cannot store them.
+    pub fn add_checksums(&self, disk: &dyn Disk, name: FileName) -> io::Result<bool> {
+        let Some(companions) = disk.checksum_files() else {
+            return Ok(false);
+        };
+        let mut slot = self.sums.write();
+        let sums = companions.open(name)?;
+        companions.sync_dir()?;
+        let (length, mut buffer) = (self.file.len()?, vec![0; 64 * PAGE_BYTES]);
+        for offset in (HEADER_BYTES..length).step_by(buffer.len()) {
+            buffer.truncate((length - offset) as usize);
+            self.file.read(offset, &mut buffer)?;
+            sums.write(place_of_sum(offset), &sums_of(offset, &buffer))?;
+        }
+        self.unsynced.store(true, Ordering::SeqCst);
+        *slot = Some(sums);
+        Ok(true)
+    }
+
+    /// Marks a snapshot's checksums as those of a complete file; see [`finish_install`].
+    pub fn mark_complete(&self) -> io::Result<()> {
+        if let Some(sums) = &*self.sums.read() {
+            sums.write(0, &COMPLETE)?;
+            self.unsynced.store(true, Ordering::SeqCst);
+        }
+        Ok(())
+    }
+
+    fn read_verified(&self, offset: u64, out: &mut [u8]) -> io::Result<bool> {
+        self.file.read(offset, out)?;
+        let sums = self.sums.read();
+        let Some(sums) = sums.as_ref().filter(|_| offset >= HEADER_BYTES) else {
+            return Ok(true);
+        };
+        let computed = sums_of(offset, out);
+        let mut stored: Sums = smallvec![0; computed.len()];
+        sums.read(place_of_sum(offset), &mut stored)?;
+        Ok(stored == computed || is_reverted(Fix::PagesVerified))
+    }
+}
+
+impl StorageBackend for PageFile {
+    fn len(&self) -> io::Result<u64> {
+        self.file.len()
+    }
+
+    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        let problem = match self.read_verified(offset, out) {
+            Ok(true) => return Ok(()),
+            Ok(false) => "does not match its checksum".to_owned(),
+            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => "is missing".to_owned(),
+            Err(e) if e.raw_os_error() == Some(EIO) && crate::damage::is_contained() => {
+                format!("cannot be read: {e}")
+            }
+            Err(other) => return Err(other),
+        };
+        Err(fail_read(format!("the page at byte {offset} {problem}")))
+    }
+
+    fn set_len(&self, len: u64) -> io::Result<()> {
+        self.file.set_len(len)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        if self.unsynced.swap(false, Ordering::SeqCst)
+            && let Some(sums) = &*self.sums.read()
+        {
+            sums.sync_data()?;
+        }
+        self.file.sync_data()
+    }
+
+    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        let sums = self.sums.read();
+        self.file.write(offset, data)?;
+        if let Some(sums) = sums.as_ref().filter(|_| offset >= HEADER_BYTES) {
+            debug_assert!((offset as usize | data.len()).is_multiple_of(PAGE_BYTES));
+            sums.write(place_of_sum(offset), &sums_of(offset, data))?;
+            self.unsynced.store(true, Ordering::SeqCst);
+        }
+        Ok(())
+    }
+
+    fn close(&self) -> io::Result<()> {
+        self.file.close()
+    }
+}
+
+/// `companions`, if they include the checksums of `name`.
+fn present(companions: Option<&dyn Disk>, name: FileName) -> io::Result<Option<&dyn Disk>> {
+    let length = companions.map(|disk| disk.len(name)).transpose()?;
+    Ok(companions.filter(|_| length.flatten().is_some()))
+}
+
+/// Replaces the state with the received snapshot. The first rename decides.
+pub(crate) fn install(disk: &dyn Disk) -> io::Result<()> {
+    disk.rename(FileName::Incoming, FileName::State)?;
+    disk.sync_dir()?;
+    finish_install(disk)
+}
+
+/// Renames the checksums of a snapshot that has replaced the state, if that is still to do.
+pub(crate) fn finish_install(disk: &dyn Disk) -> io::Result<()> {
+    let companions = disk.checksum_files();
+    let Some(companions) = present(companions.as_deref(), FileName::Incoming)? else {
+        return Ok(());
+    };
+    // An older release removes a partial snapshot without its checksums.
+    let mut mark = [0; SUM_BYTES];
+    match companions.open(FileName::Incoming)?.read(0, &mut mark) {
+        Err(e) if e.kind() != io::ErrorKind::UnexpectedEof => return Err(e),
+        _ if mark != COMPLETE || disk.len(FileName::Incoming)?.is_some() => return Ok(()),
+        _ => {}
+    }
+    companions.rename(FileName::Incoming, FileName::State)?;
+    companions.sync_dir()
+}
+
+/// Removes an uninstalled snapshot. Its checksums go first, or they would pass for the state's.
+pub(crate) fn remove_incoming(disk: &dyn Disk) -> io::Result<()> {
+    finish_install(disk)?;
+    let companions = disk.checksum_files();
+    if let Some(companions) = present(companions.as_deref(), FileName::Incoming)? {
+        companions.remove(FileName::Incoming)?;
+        companions.sync_dir()?;
+    }
+    match disk.len(FileName::Incoming)? {
+        Some(_) => disk.remove(FileName::Incoming),
+        None => Ok(()),
+    }
+}

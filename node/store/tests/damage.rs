@@ -1,0 +1,314 @@
+//! Flipped bits in the state file: page checksums, the scrub, and what a damaged file still does.
+
+use std::{collections::BTreeMap, ops::Bound, sync::Arc};
+
+use flower_api::capacity::StorageFormat::{self, Dense, Plain};
+use flower_engine::{Direction, PatchBuilder, Space, View, key::meta};
+use flower_store::{
+    DataDir, Disk, FileName, ImageReader, OpenDir, Opened, ScrubProgress, SimDisk, Verified,
+    is_damage, sim_disk::Fault,
+};
+
+use crate::common::{Chance, MEMBER, entry, open_dir, record, scrub, settings};
+
+type Model = BTreeMap<Vec<u8>, Vec<u8>>;
+
+const ROWS: u64 = 1_500;
+
+fn disk(sim: &SimDisk) -> Arc<dyn Disk> {
+    Arc::new(sim.for_program())
+}
+
+fn apply(open: &mut OpenDir, patch: PatchBuilder) {
+    let index = open.state.applied().map_or(0, |at| at.index + 1);
+    let record = record(1, index, entry(index + 1, vec![patch]));
+    open.log.append(vec![record.clone()]);
+    open.state.apply(record.position, &record.payload).unwrap();
+}
+
+fn checkpoint(open: &mut OpenDir) {
+    open.state.checkpoint(open.log.flush().unwrap()).unwrap();
+}
+
+/// Writes or deletes these rows.
+fn write(open: &mut OpenDir, model: &mut Model, rows: impl Iterator<Item = u64>, seed: u64) {
+    let (mut patch, mut chance) = (PatchBuilder::new(), Chance(seed));
+    for row in rows {
+        let key = format!("row {row:05}").into_bytes();
+        if seed > 1 && chance.below(5) == 0 {
+            model.remove(&key);
+            patch.delete(Space::Data, key);
+        } else {
+            let value: Vec<u8> = (0..12).flat_map(|_| chance.next().to_be_bytes()).collect();
+            model.insert(key.clone(), value.clone());
+            patch.put(Space::Data, key, value);
+        }
+    }
+    apply(open, patch);
+}
+
+/// A group that was formed with this mark, and has rows.
+fn filled(sim: &SimDisk, mark: &'static [u8]) -> (OpenDir, Model) {
+    let (mut open, mut model) = (open_dir(&disk(sim)), Model::new());
+    let mut patch = PatchBuilder::new();
+    patch.put(Space::Meta, meta::DENSE, mark);
+    apply(&mut open, patch);
+    write(&mut open, &mut model, 0..ROWS, 1);
+    checkpoint(&mut open);
+    (open, model)
+}
+
+fn scan(
+    view: &dyn View,
+    from: Bound<&[u8]>,
+    direction: Direction,
+) -> Option<Vec<(Vec<u8>, Vec<u8>)>> {
+    let mut found = Vec::new();
+    let visit = &mut |key: &[u8], value: &[u8]| {
+        found.push((key.to_vec(), value.to_vec()));
+        true
+    };
+    let scanned = view.scan(Space::Data, from, Bound::Unbounded, direction, visit);
+    scanned.inspect_err(|e| assert!(is_damage(e), "{e}")).ok()?;
+    Some(found)
+}
+
+/// The numbers of rows whose lookup fails, and of reads with a wrong result.
+fn read_all(view: &dyn View, model: &Model) -> (usize, usize) {
+    let (mut failed, mut wrong) = (0, 0);
+    for row in 0..ROWS {
+        let key = format!("row {row:05}").into_bytes();
+        match view.get(Space::Data, &key) {
+            Ok(value) => wrong += usize::from(value.as_deref() != model.get(&key).map(|v| &v[..])),
+            Err(error) => {
+                assert!(is_damage(&error), "{error}");
+                failed += 1;
+            }
+        }
+    }
+    for from in [&b""[..], b"row 01200"] {
+        let mut expected: Vec<_> = model.clone().split_off(from).into_iter().collect();
+        for direction in [Direction::Forward, Direction::Backward] {
+            let found = scan(view, Bound::Included(from), direction);
+            wrong += usize::from(found.is_some_and(|found| found != expected));
+            expected.reverse();
+        }
+    }
+    (failed, wrong)
+}
+
+/// The directory after a flip in the given page, if it still opens.
+fn flipped(original: &SimDisk, page: u64, chance: &mut Chance) -> (SimDisk, Option<OpenDir>) {
+    let sim = original.copy();
+    // The start of a page holds its structure.
+    let bytes = [64, 4096][chance.below(2) as usize];
+    sim.flip(FileName::State, page * 4096 * 8 + chance.below(bytes * 8));
+    match DataDir::open(disk(&sim), &settings(), MEMBER).unwrap() {
+        Opened::Fresh(open) | Opened::Member(open) => (sim, Some(open)),
+        Opened::Broken { .. } => (sim, None),
+    }
+}
+
+/// The pages after redb's header that were ever written.
+fn pages(sim: &SimDisk) -> Vec<u64> {
+    let bytes = sim.contents(FileName::State).unwrap();
+    let pages = (0..).zip(bytes.chunks(4096)).skip(1);
+    let written = pages.filter(|(_, page)| page.iter().any(|byte| *byte != 0));
+    written.map(|(number, _)| number).collect()
+}
+
+#[test]
+fn with_checksums_a_flip_in_any_page_is_never_read_and_stops_no_write() {
+    for format in [Dense, Plain] {
+        let original = SimDisk::new(1).with_storage_format(Some(format));
+        let original = original.with_storage_checksums(Some(true));
+        let (_, before) = filled(&original, b"1");
+        let (mut chance, mut damaged, mut partial, mut broken) = (Chance(7), 0, 0, 0);
+        for page in pages(&original) {
+            let (sim, Some(mut open)) = flipped(&original, page, &mut chance) else {
+                broken += 1;
+                continue;
+            };
+            let mut model = before.clone();
+            // Half of the files get their first write before anything has noticed the damage.
+            let failed = (page % 2 == 0).then(|| read_all(&*open.state.view(), &model));
+            write(&mut open, &mut model, (0..ROWS).step_by(7), 2);
+            checkpoint(&mut open);
+            write(&mut open, &mut model, (0..ROWS).step_by(11), 3);
+            checkpoint(&mut open);
+            let is_damaged = open.state.view().damage().is_some();
+            drop(open);
+            sim.cut_power();
+            let open = open_dir(&disk(&sim));
+            assert_eq!(
+                open.state.view().damage().is_some(),
+                is_damaged,
+                "page {page}"
+            );
+            let (later, wrong) = read_all(&*open.state.view(), &model);
+            assert_eq!(
+                wrong + failed.map_or(0, |(_, wrong)| wrong),
+                0,
+                "page {page}"
+            );
+            assert!(is_damaged || later == 0, "page {page}");
+            damaged += usize::from(is_damaged);
+            partial += usize::from((1..200).contains(&later));
+        }
+        println!("{format:?}: {damaged} damaged, {partial} in part, {broken} broken");
+        assert!(partial >= 35 && damaged <= partial + 4 && broken <= 10);
+    }
+}
+
+#[test]
+fn without_checksums_a_scrub_and_a_snapshot_find_every_flip_that_matters() {
+    for format in [Dense, Plain] {
+        let original = SimDisk::new(1).with_storage_format(Some(format));
+        let (_, model) = filled(&original, b"1");
+        let (mut chance, mut silent) = (Chance(9), 0);
+        for page in pages(&original) {
+            let (sim, Some(open)) = flipped(&original, page, &mut chance) else {
+                continue;
+            };
+            let verdict = scrub(&open.state);
+            let (failed, wrong) = read_all(&*open.state.view(), &model);
+            assert!(
+                failed + wrong == 0 || verdict == ScrubProgress::Damaged,
+                "page {page}"
+            );
+            silent += usize::from(failed == 0 && wrong > 0);
+            drop(open);
+            let view = open_dir(&disk(&sim)).state.view();
+            let scanned = scan(&*view, Bound::Unbounded, Direction::Forward);
+            let is_whole = scanned == Some(model.clone().into_iter().collect());
+            let frames: Result<Vec<_>, _> = ImageReader::new(view.clone()).collect();
+            assert!(
+                is_whole || (frames.is_err() && view.damage().is_some()),
+                "page {page}"
+            );
+        }
+        assert!(silent >= 15, "only {silent} flips changed a value");
+    }
+}
+
+#[test]
+fn a_scrub_sees_past_the_page_cache() {
+    for mark in [b"1", meta::DENSE_WITH_CHECKSUMS] {
+        let sim = SimDisk::new(1);
+        let (open, model) = filled(&sim, mark);
+        assert_eq!(scrub(&open.state), ScrubProgress::Passed);
+        let file = sim.contents(FileName::State).unwrap();
+        let value = &model[&b"row 00700"[..]][42..48];
+        let at = file.windows(6).position(|bytes| bytes == value).unwrap();
+        sim.flip(FileName::State, at as u64 * 8);
+        assert_eq!(read_all(&*open.state.view(), &model), (0, 0));
+        assert_eq!(scrub(&open.state), ScrubProgress::Damaged);
+    }
+}
+
+#[test]
+fn a_scrub_passes_while_entries_are_committed_and_checkpointed() {
+    let sim = SimDisk::new(1);
+    let (mut open, mut model) = filled(&sim, meta::DENSE_WITH_CHECKSUMS);
+    let (mut chance, mut passed) = (Chance(3), 0);
+    for round in 2..60 {
+        for _ in 0..chance.below(3) {
+            let rows = (chance.below(9)..9_000).step_by(3 + chance.below(9) as usize);
+            write(&mut open, &mut model, rows, round);
+        }
+        if chance.below(3) == 0 {
+            checkpoint(&mut open);
+        }
+        let progress = open.state.scrub_step().run(false).unwrap();
+        assert_ne!(
+            progress,
+            ScrubProgress::Damaged,
+            "{:?}",
+            open.state.view().damage()
+        );
+        passed += usize::from(progress == ScrubProgress::Passed);
+    }
+    assert!((4..20).contains(&passed), "{passed} scrubs");
+}
+
+#[test]
+fn only_a_new_group_or_a_setting_gives_a_file_checksums() {
+    let new = meta::DENSE_WITH_CHECKSUMS;
+    let cases: [(&[u8], Option<StorageFormat>, Option<bool>, bool); 6] = [
+        (new, None, None, true),
+        (new, Some(Dense), None, true),
+        (new, Some(Plain), None, false),
+        (new, None, Some(false), false),
+        (b"1", None, None, false),
+        (b"1", Some(Plain), Some(true), true),
+    ];
+    for (mark, format, setting, expected) in cases {
+        let with = |sim: SimDisk| {
+            sim.with_storage_format(format)
+                .with_storage_checksums(setting)
+        };
+        let (mut open, _) = filled(&with(SimDisk::new(1)), mark);
+        assert_eq!(open.state.view().has_checksums(), expected);
+        assert!(!open.needs_conversion());
+        open.dir.schedule_compaction().unwrap();
+        open.compact_if_pending(1).unwrap();
+        assert_eq!(open.state.view().has_checksums(), expected, "compacted");
+
+        let other = with(SimDisk::new(2));
+        let mut follower = open_dir(&disk(&other));
+        let mut stage = flower_store::Receiving::start(disk(&other), 1 << 20).unwrap();
+        for frame in ImageReader::new(open.state.view()) {
+            match stage.accept(&frame.unwrap()).unwrap() {
+                flower_store::Received::More(more) => stage = *more,
+                flower_store::Received::Whole(whole) => {
+                    Verified::install(*whole, &mut follower.state).unwrap();
+                    break;
+                }
+            }
+        }
+        assert_eq!(follower.state.view().has_checksums(), expected, "received");
+        assert_eq!(scrub(&follower.state), ScrubProgress::Passed);
+    }
+}
+
+#[test]
+fn rewriting_a_file_with_or_without_checksums_survives_a_power_cut_at_any_step() {
+    for (from, to) in [(false, true), (true, true), (true, false)] {
+        let original = SimDisk::new(1).with_storage_checksums(Some(from));
+        let (mut open, mut model) = (open_dir(&disk(&original)), Model::new());
+        write(&mut open, &mut model, 0..30, 1);
+        checkpoint(&mut open);
+        open.dir.schedule_compaction().unwrap();
+        drop(open);
+        for step in 0.. {
+            let sim = original.copy().with_storage_checksums(Some(to));
+            let mut open = open_dir(&disk(&sim));
+            sim.fail_after(step, Fault::PowerCut);
+            let finished = open.compact_if_pending(1).is_ok();
+            sim.cut_power();
+            drop(open);
+            let open = open_dir(&disk(&sim));
+            assert_eq!(read_all(&*open.state.view(), &model), (0, 0), "step {step}");
+            let files = sim.checksum_files().unwrap().list().unwrap();
+            assert_eq!(files.len(), usize::from(open.state.view().has_checksums()));
+            if finished {
+                assert_eq!(open.state.view().has_checksums(), to);
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_file_whose_checksums_are_missing_is_broken() {
+    let sim = SimDisk::new(1);
+    drop(filled(&sim, meta::DENSE_WITH_CHECKSUMS));
+    sim.checksum_files()
+        .unwrap()
+        .remove(FileName::State)
+        .unwrap();
+    let Ok(Opened::Broken { why, .. }) = DataDir::open(disk(&sim), &settings(), MEMBER) else {
+        panic!("it opened");
+    };
+    assert!(why.contains("state.redb.checksums is missing"), "{why}");
+}
