@@ -224,6 +224,7 @@ pub const ALL: &[Part] = &[
             &[t::faults::LEADER_STOPPED],
             &[t::volume_lost::LEADER],
             &[t::volume_wiped::TEST],
+            &[t::damaged_file::TEST],
             &[t::set_deleted::TEST],
             &[t::scales::TEST],
             &[t::derived::REPLACED],

@@ -44,7 +44,7 @@ impl Selection {
                 format!("{threads} -E kind(lib)|kind(bin)|test(/^({modules})::/)")
             }
             Self::Default | Self::Seeded(_) => threads,
-            Self::Searches => "--profile=searches --run-ignored=only -E test(/^searches::/)".into(),
+            Self::Searches => "--profile=searches --run-ignored=only -E test(searches::)".into(),
         }
     }
 
@@ -56,7 +56,7 @@ impl Selection {
                 format!("--test it -- {}::", QUICK_MODULES.join(":: ")),
             ],
             Self::Default | Self::Seeded(_) => vec!["--tests".into()],
-            Self::Searches => vec!["--test it -- --ignored searches::".into()],
+            Self::Searches => vec!["--lib --test it -- --ignored searches::".into()],
         }
     }
 }

@@ -18,6 +18,7 @@ pub mod cel;
 mod conditions;
 pub mod copied;
 pub mod cordon;
+pub mod damaged_file;
 pub mod derived;
 pub mod dns_outage;
 pub mod drained;

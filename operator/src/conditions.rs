@@ -285,6 +285,9 @@ reasons! {
     // MemoryAtRisk
     MemorySufficient,
     MemoryLimitTooLow,
+    // Integrity
+    StorageDamaged,
+    StatesDiffer,
 }
 
 impl Reason {

@@ -103,6 +103,41 @@ tests:
               summary: shop/orders-g0-0 uses 95% of its memory limit
               description: Resident memory is close to the container limit, at which the process is OOM-killed.
               runbook_url: RUNBOOKS/FlowerRssNearLimit.md
+  - name: StorageDamaged, also after the member is gone
+    interval: 1m
+    input_series:
+      - series: flower_storage_damaged{namespace="shop", flower_cluster="orders", pod="orders-g0-0"}
+        values: 0x5 1 0x60
+      - series: flower_storage_damaged{namespace="shop", flower_cluster="orders", pod="orders-g0-1"}
+        values: 0x60
+    alert_rule_test:
+      - { eval_time: 5m, alertname: FlowerStorageDamaged, exp_alerts: [] }
+      - eval_time: 20m
+        alertname: FlowerStorageDamaged
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: A state file of shop/orders is damaged
+              description: A member has found damage in its data. The operator replaces it if a majority has a sound copy.
+              runbook_url: RUNBOOKS/FlowerStorageDamaged.md
+      - { eval_time: 40m, alertname: FlowerStorageDamaged, exp_alerts: [] }
+  - name: StatesDiffer, and not for another cause of Degraded
+    interval: 1m
+    input_series:
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="Degraded", reason="MemberMissing"}
+        values: 1x5
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="orders", condition="Degraded", reason="StatesDiffer"}
+        values: _x6 1x20
+    alert_rule_test:
+      - { eval_time: 5m, alertname: FlowerStatesDiffer, exp_alerts: [] }
+      - eval_time: 8m
+        alertname: FlowerStatesDiffer
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: Members of shop/orders hold different data
+              description: Two members have different state checksums after the same log entry. Neither is replaced.
+              runbook_url: RUNBOOKS/FlowerStatesDiffer.md
   - name: OOMKilled, and not for a plain restart
     interval: 1m
     input_series:

@@ -23,6 +23,7 @@ pub(super) mod canary;
 mod catch_up;
 mod compaction;
 pub mod copies;
+mod damage;
 pub(super) mod expansion;
 mod groups;
 pub(crate) mod hibernation;
@@ -280,6 +281,7 @@ fn concerns<'a>(
             all.push(Box::new(move || rollout::stuck(facts, Some(view))));
             all.push(Box::new(move || membership::join(facts, view)));
             all.push(Box::new(move || membership::promote(facts, view)));
+            all.push(Box::new(move || damage::replace(facts, view)));
             all.push(Box::new(move || membership::form(facts, view)));
             all.push(Box::new(move || deploy(facts, view)));
             all.push(Box::new(move || scale::shrink(facts, view)));

@@ -38,6 +38,10 @@ pub struct Storage {
     /// groups keep theirs, and new ones are dense.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<flower_api::capacity::StorageFormat>,
+    /// Page checksums of the state files. Setting it converts them by rolling restart. When absent,
+    /// existing groups stay as they are, and new ones have checksums unless their format is Plain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub checksums: Option<bool>,
 }
 
 /// CEL that reads an int-or-string field as a quantity. `quantity(string(x))` would exceed the
@@ -60,6 +64,7 @@ impl Default for Storage {
             auto_grow: None,
             compaction: Compaction::default(),
             format: None,
+            checksums: None,
         }
     }
 }

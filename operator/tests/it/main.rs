@@ -10,6 +10,7 @@ mod controller;
 mod copies;
 mod cordons;
 mod crd;
+mod damage;
 mod docs;
 mod expose;
 mod fuzz;

@@ -358,6 +358,10 @@ fn env(cluster: &ValidatedCluster, namespace: &str) -> Vec<Value> {
     if let Some(format) = cluster.capacity.format {
         all.push(var("FLOWER_STORAGE_FORMAT", format.name().to_owned()));
     }
+    if let Some(checksums) = cluster.capacity.checksums {
+        let value = if checksums { "on" } else { "off" };
+        all.push(var("FLOWER_STORAGE_CHECKSUMS", value.to_owned()));
+    }
     if !cluster.is_first_group() {
         all.push(var("FLOWER_JOIN_CLUSTER", "true".to_owned()));
     }

@@ -5,7 +5,7 @@
 
 use flower_api::report::{ConfigVersion, Lifecycle};
 
-use super::{Facts, Hold, Step, Verdict, copies, membership, recovery};
+use super::{Facts, Hold, Step, Verdict, copies, damage, membership, recovery};
 use crate::{conditions::Reason, controller::observe::raft_view::RaftView, names::Ordinal};
 
 /// Gives a pod an empty volume if the member on its current one can never rejoin: it is unreadable,
@@ -55,6 +55,10 @@ pub fn wipe(facts: Facts<'_>, view: &RaftView) -> Verdict {
 fn useless(facts: Facts<'_>, view: &RaftView, ordinal: Ordinal) -> Option<&'static str> {
     if view.member_at(ordinal, None).is_some() {
         // Still in the configuration: `membership::replace` removes it first.
+        return None;
+    }
+    // A damaged leader cannot send a snapshot, so this volume may hold the only other copy.
+    if damage::of(facts, view.leader_ordinal).is_some() {
         return None;
     }
     if let Some(why) = recovery::given_up(facts, ordinal) {

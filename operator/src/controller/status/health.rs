@@ -198,6 +198,11 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> ConditionState {
         Step::NoteGeneration | Step::Transfer { .. } | Step::RestartPod { .. } => {
             Some(Reason::RollingOut)
         }
+        Step::Remove { ordinal, .. } | Step::DeleteClaim { ordinal, .. }
+            if (inputs.observed.report(*ordinal)).is_some_and(|one| one.damage().is_some()) =>
+        {
+            Some(Reason::Replacing)
+        }
         Step::Remove { .. } | Step::DeleteClaim { .. } => Some(Reason::Scaling),
         Step::Deploy { .. } | Step::ReleaseApp => Some(Reason::Deploying),
     };
@@ -227,6 +232,9 @@ fn progressing(inputs: &Inputs<'_>, hold: Option<&Hold>) -> ConditionState {
 }
 
 fn degraded(inputs: &Inputs<'_>) -> ConditionState {
+    if let Some((reason, message)) = risks::unsound_state(inputs) {
+        return (true, reason, message);
+    }
     if let Some(full) = risks::full_volumes(inputs) {
         return (true, Reason::StorageFull, full.message);
     }

@@ -90,7 +90,7 @@ fn severity(condition: &Wanted) -> u8 {
     match condition.reason {
         _ if condition.status == good => 0,
         Reason::VotersColocated | Reason::Progressing => 1,
-        Reason::QuorumLost | Reason::NotAvailable => 3,
+        Reason::QuorumLost | Reason::NotAvailable | Reason::StatesDiffer => 3,
         reason if reason.is_expected() => 1,
         _ => 2,
     }

@@ -1,9 +1,12 @@
-//! Risks to a cluster whose members all respond: full volumes and shared Kubernetes nodes. Pure.
+//! Risks to a cluster whose members all respond: full volumes, unsound state and shared Kubernetes
+//! nodes. Pure.
 
 use std::collections::BTreeMap;
 
+use flower_api::integrity::divergence;
+
 use super::Inputs;
-use crate::names::Ordinal;
+use crate::{conditions::Reason, names::Ordinal};
 
 /// Volumes with less free space than their reserve.
 pub(crate) struct FullVolumes {
@@ -72,4 +75,24 @@ pub(crate) fn colocated_voters(inputs: &Inputs<'_>) -> Option<String> {
     let total = voters.len();
     (count > 1 && total - count <= total / 2).then(|| format!(
 "{count} of {total} voters run on node {host}, so losing that node loses the quorum; add nodes or adjust spec.pod.affinity, then move the pods one at a time"))
+}
+
+/// Members whose states differ, or else a damaged state file.
+pub(crate) fn unsound_state(inputs: &Inputs<'_>) -> Option<(Reason, String)> {
+    let reports: Vec<_> = inputs
+        .observed
+        .reports()
+        .map(|(_, report)| report)
+        .collect();
+    if let Some(difference) = divergence(&reports) {
+        let message = format!(
+            "{difference}. No member is replaced, because it is unknown which is right; see the FlowerStatesDiffer runbook"
+        );
+        return Some((Reason::StatesDiffer, message));
+    }
+    reports.iter().find_map(|report| {
+        let (pod, why) = (&report.identity.name, &report.damage()?.why);
+        let message = format!("the state file of pod {pod} is damaged: {why}");
+        Some((Reason::StorageDamaged, message))
+    })
 }

@@ -15,6 +15,7 @@ pub struct Policy {
     pub(crate) auto_grow: Option<Growth>,
     pub(crate) compaction: Option<Bloat>,
     pub(crate) format: Option<StorageFormat>,
+    pub(crate) checksums: Option<bool>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -54,6 +55,7 @@ pub(super) fn policy(spec: &FlowerClusterSpec) -> Result<Policy, Refusal> {
             None => (!in_env).then_some(SNAPSHOT_BANDWIDTH_BYTES),
         },
         format: spec.storage.format,
+        checksums: spec.storage.checksums,
         catch_up: catch_up.enabled.then_some(Lag {
             entries: catch_up.lag_entries,
             bytes: bytes_within("snapshot.catchUp.lagBytes", &catch_up.lag_bytes, &any)?,
