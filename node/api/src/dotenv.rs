@@ -7,13 +7,30 @@ use std::collections::BTreeMap;
 /// # Errors
 /// The number of the first malformed line and the reason. It never includes a value.
 pub fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
+    parse_with_warnings(text).map(|(variables, _)| variables)
+}
+
+/// Like [`parse`]. It also returns a warning, by name, for each unquoted value that seems to continue
+/// on the next line. That line parses if it has a `=`, as the end of a Base64 key does.
+///
+/// # Errors
+/// As [`parse`].
+pub fn parse_with_warnings(text: &str) -> Result<(BTreeMap<String, String>, Warnings), String> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let (mut variables, mut rest) = (BTreeMap::new(), text.trim_start());
+    let mut warnings = Warnings::new();
     while !rest.is_empty() {
         if !rest.starts_with('#') {
             let line = text[..text.len() - rest.len()].matches('\n').count() + 1;
             let (name, value, after) =
                 assignment(rest).map_err(|why| format!("line {line}: {why}"))?;
+            if seems_cut(name, &value, rest) {
+                let warning = format!(
+                    "the value of {name} ends on line {line}, but the next line looks like a part of it; \
+                     put quotes around a value that has several lines"
+                );
+                warnings.push((name.to_owned(), warning));
+            }
             variables.insert(name.to_owned(), value);
             rest = after;
         }
@@ -22,7 +39,28 @@ pub fn parse(text: &str) -> Result<BTreeMap<String, String>, String> {
             .map_or("", |(_, next)| next)
             .trim_start();
     }
-    Ok(variables)
+    Ok((variables, warnings))
+}
+
+/// Names, each with a message that includes no value.
+pub type Warnings = Vec<(String, String)>;
+
+/// Whether the assignment at the start of `text` is unquoted, and the next line is unlike another.
+fn seems_cut(name: &str, value: &str, text: &str) -> bool {
+    let mut lines = text.lines().map(|line| line.split_once('='));
+    let (Some(Some((_, own))), Some(Some((next_name, next_value)))) = (lines.next(), lines.next())
+    else {
+        return false;
+    };
+    let next_name = next_name.trim().trim_start_matches("export ");
+    let is_usual = |name: &str| {
+        name.bytes()
+            .all(|b| b.is_ascii_uppercase() || b.is_ascii_digit() || b == b'_')
+    };
+    let is_odd = (is_usual(name) && !is_usual(next_name) && !next_name.contains('_'))
+        || next_value.trim() == "=";
+    let is_plain = !value.is_empty() && own.trim() == value;
+    is_plain && !next_name.starts_with('#') && (is_odd || value.ends_with('\\'))
 }
 
 /// A name, its value, and the text from the end of the value on.
@@ -89,6 +127,31 @@ mod tests {
         ];
         let expected = expected.map(|(name, value)| (name.to_owned(), value.to_owned()));
         assert_eq!(parse(text), Ok(expected.into()));
+    }
+
+    #[test]
+    fn warns_of_an_unquoted_value_that_continues() {
+        for (text, is_cut) in [
+            ("KEY=TUlJQg\nhunter2==\nB=1", true),
+            ("KEY=TUlJQg\r\nhunter2=", true),
+            ("KEY=TUlJQg\nQUJD==", true),
+            ("KEY=host=db\n  password=hunter2", true),
+            ("KEY=one \\\nB=hunter2", true),
+            ("KEY='TUlJQg'\nhunter2==", false),
+            ("KEY=TUlJQg\n\nhunter2==", false),
+            (
+                "KEY=1\nB=\nexport C=a==\n# d=1\nE=1\nhttp_proxy=x\nport=1",
+                false,
+            ),
+        ] {
+            let (_, warnings) = parse_with_warnings(text).unwrap();
+            assert_eq!(warnings.len(), usize::from(is_cut), "{text}");
+            for (name, warning) in warnings {
+                assert!(
+                    name == "KEY" && warning.contains("line 1") && !warning.contains("hunter2")
+                );
+            }
+        }
     }
 
     #[test]

@@ -3,6 +3,7 @@
 mod cell;
 pub(super) mod data;
 pub(super) mod export;
+mod id_file;
 pub(super) mod import;
 pub mod read;
 mod remote;

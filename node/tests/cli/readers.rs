@@ -100,19 +100,120 @@ fn layouts_and_encodings_give_the_rows_of_a_clean_file() {
     }
 }
 
+fn notes(text: &str, flags: &[&str]) -> Vec<String> {
+    let options = Flags::parse_from([&["import", "--table", "t"], flags].concat()).options;
+    let (mut file, table) = (tempfile::tempfile().unwrap(), table());
+    file.write_all(text.as_bytes()).unwrap();
+    let source = Source::open(
+        &file,
+        Path::new("-"),
+        &table,
+        &options,
+        &ProgressBar::hidden(),
+    );
+    source.unwrap().notes().to_vec()
+}
+
+#[test]
+fn a_doubtful_value_gets_a_warning_with_the_flag_for_the_other_reading() {
+    let seconds = FEBRUARY_1 / 1_000;
+    for (text, flag, field, usual, other) in [
+        (
+            r#"{"name":"a","at":1706745600}"#,
+            "--time-unit seconds",
+            "at",
+            json!(seconds),
+            json!(FEBRUARY_1),
+        ),
+        (
+            "name,at\na,1706745600000000",
+            "--time-unit microseconds",
+            "at",
+            json!(FEBRUARY_1 * 1_000),
+            json!(FEBRUARY_1),
+        ),
+        (
+            "name,unitPrice,count\na,1.250,1\nb,1,1.000.000",
+            "--decimal point",
+            "unitPrice",
+            json!(1250),
+            json!(1.25),
+        ),
+        (
+            "name;unitPrice\na;1,250\nb;2,5",
+            "--decimal point",
+            "unitPrice",
+            json!(1.25),
+            json!(1250),
+        ),
+        (
+            "name,at\na,02/01/2024\nb,31/01/2024",
+            "--date-order mdy",
+            "at",
+            json!(FEBRUARY_1 - 720 * HOUR),
+            json!(FEBRUARY_1),
+        ),
+        (
+            "name\textra\na\t\\N",
+            "--format postgres",
+            "extra",
+            json!(r"\N"),
+            Value::Null,
+        ),
+        (
+            "name\tcount\none\\ntwo\t1",
+            "--format postgres",
+            "name",
+            json!(r"one\ntwo"),
+            json!("one\ntwo"),
+        ),
+    ] {
+        let warnings = |flags: &[&str]| {
+            let mut all = notes(text, flags);
+            all.retain(|note| note.starts_with("warning"));
+            all
+        };
+        let found = warnings(&[]);
+        assert!(found.len() == 1 && found[0].contains(flag), "{found:?}");
+        assert_eq!(warnings(&Vec::from_iter(flag.split(' '))), [""; 0]);
+        let value = |flags| results(text.as_bytes(), flags).remove(0).unwrap()[field].take();
+        assert_eq!([value(""), value(flag)], [usual, other], "{text}");
+    }
+    for text in [
+        "name,unitPrice\na,1.250\nb,2.5",
+        "name,count\nC:\\new,1",
+        r#"{"name":"a","at":1706745600000} {"name":"b","at":0}"#,
+    ] {
+        assert_eq!(notes(text, &[]), [""; 0], "{text}");
+    }
+}
+
+#[test]
+fn the_text_format_of_postgres_is_read_exactly() {
+    let text = "name\tunitPrice\tok\r\n \"a\" \\t\\\\N\\101\\x42\\xg\t1.250\tt\r\n\t\\N\t\\N\n\n'=\\N\t\\N\tf\n\\.\n";
+    let expected = vec![
+        json!({ "name": " \"a\" \t\\NABxg", "unitPrice": 1.25, "ok": true }),
+        json!({ "name": "" }),
+        json!({ "name": "'=N", "ok": false }),
+    ];
+    assert_eq!(read(text, "--format postgres"), Ok(expected));
+    let blank = notes("name\na\n\nb\n", &["--format", "postgres"]);
+    assert!(blank[0].contains("--skip-line 3"), "{blank:?}");
+    for (text, error) in [
+        (
+            "name\n\\N\n",
+            "line 2, column 1 (name): a value is required",
+        ),
+        ("name\na\\", "line 2: the file ends with a backslash"),
+        ("name\na\n\\.\nb\n", "line 3: \\. marks the end"),
+    ] {
+        let found = read(text, "--format postgres").unwrap_err();
+        assert!(found.starts_with(error), "{found}");
+    }
+}
+
 #[test]
 fn truncated_rows_and_footers_get_a_warning_with_their_line() {
-    let notes = |text: &str, flags: &[&str]| {
-        let options = Flags::parse_from([&["import", "--table", "t"], flags].concat()).options;
-        let (mut file, table, bar) = (
-            tempfile::tempfile().unwrap(),
-            table(),
-            ProgressBar::hidden(),
-        );
-        file.write_all(text.as_bytes()).unwrap();
-        let source = Source::open(&file, Path::new("-"), &table, &options, &bar).unwrap();
-        source.notes().to_vec()
-    };
     let text = "name,count,unitPrice\nKettle,1,2.5\nLamp,12\nMug,,\n\nReport made on Monday\n";
     let found = notes(text, &[]);
     assert_eq!(found.len(), 2, "{found:?}");
@@ -370,7 +471,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_give_valid_rows_or_printable_errors(
         file in files(),
-        flags in prop::sample::select(&["", "--time-unit excel --percent fraction", "--encoding shift_jis"][..]),
+        flags in prop::sample::select(&["", "--time-unit excel --percent fraction", "--encoding shift_jis", "--format postgres"][..]),
     ) {
         for result in results(&file, flags) {
             match result {

@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { until } from "../client/dev-cluster.mjs";
 import { dev, dotenv, KEY, mockService } from "./actions-support.mjs";
 
 await test("missing variables", async (t) => {
   const service = await mockService(t);
-  const { db, url, files, flower } = await dev(t, dotenv(service));
+  const { db, url, files, flower, output } = await dev(t, dotenv(service));
   const othersWork = async () => {
     assert.deepEqual(await db.action("forAnyone"), ["service", null]);
     assert.equal((await fetch(`${url}/v1/p/_/http/page`)).status, 200);
@@ -29,6 +30,15 @@ await test("missing variables", async (t) => {
     files.write(".env", `${dotenv(service)}REGION="us\n`);
     assert.match((await db.action("tryEach"))[1].message, /\.env, line 3/);
     await othersWork();
+  });
+
+  await t.test("an unquoted value of two lines gets one warning, without the value", async () => {
+    files.write(".env", `${dotenv(service)}SPARE=TUlJQg\nc2Vjb25k==\n`);
+    for (let n = 0; n < 2; n++) assert.equal((await db.action("settings"))[1], "TUlJQg");
+    await assert.rejects(db.action("leak"));
+    await until(() => output().includes("leaked"));
+    assert.equal(output().match(/the value of SPARE ends on line 3.* put quotes around/g).length, 1);
+    assert.doesNotMatch(output(), /c2Vjb25k/);
   });
 
   await t.test("a rollback needs the values of its bundle", async () => {

@@ -9,6 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
     Remote, counted,
+    id_file::IdWriter,
     read::{Invalid, Options, Row, Rows, Source},
     upload::{Report, Upload},
 };
@@ -63,6 +64,9 @@ impl Import<'_> {
             if self.file != Path::new("-") && self.read.from_line.is_none() {
                 upload.guard_file(&self.file.canonicalize().unwrap_or(self.file.into()));
             }
+            if let Some(path) = &self.read.save_ids {
+                upload.save_ids(IdWriter::open(path)?);
+            }
             report = upload.run(interrupt()).await?;
         }
         match output {
@@ -102,9 +106,13 @@ impl Import<'_> {
     fn check(&self, table: &Table, reader: &mut Rows) -> Result<u64, Failure> {
         let mut unique = UniqueValues::default();
         let (mut rows, mut invalid, mut errors) = (0, 0, Vec::new());
-        for row in &mut *reader {
+        let mut ids = HashMap::new();
+        while let Some(row) = reader.next() {
             rows += 1;
             let checked = row.and_then(|row| {
+                if self.read.save_ids.is_some() {
+                    check_id(reader.take_id(), &row, &mut ids)?;
+                }
                 self.check_size(&row)?;
                 unique.add(table, &row)
             });
@@ -163,6 +171,18 @@ impl Import<'_> {
             ),
         }
     }
+}
+
+/// `--save-ids` needs a distinct id in every row. `seen` has the line of each so far.
+fn check_id(id: Option<String>, row: &Row, seen: &mut HashMap<String, u64>) -> Result<(), Invalid> {
+    let why = match id.map(|id| seen.insert(id, row.position.line)) {
+        Some(None) => return Ok(()),
+        Some(Some(line)) => {
+            format!("has the same id as line {line}, so --save-ids cannot tell them apart")
+        }
+        None => "--save-ids needs a value in a column named id".to_owned(),
+    };
+    Err(Invalid::at(row.position, why))
 }
 
 /// Completes on SIGINT or SIGTERM.

@@ -3,16 +3,18 @@
 mod columns;
 mod convert;
 mod delimited;
+mod doubts;
 mod input;
 mod json;
 mod layout;
 mod number;
 mod options;
+mod references;
 mod short;
 mod time;
 mod totals;
 
-use std::{fmt, fs::File, io, path::Path};
+use std::{collections::BTreeMap, fmt, fs::File, io, path::Path};
 
 use flower_api::manifest::Table;
 use indicatif::ProgressBar;
@@ -23,6 +25,7 @@ use convert::{Converter, Evidence, Seen};
 use input::Input;
 use layout::Layout;
 pub use options::Options;
+use references::References;
 use short::ShortRows;
 use totals::Totals;
 
@@ -125,6 +128,7 @@ pub struct Source<'a> {
     /// Absent for JSON.
     layout: Option<Layout>,
     evidence: Evidence,
+    references: References,
     notes: Vec<String>,
 }
 
@@ -163,6 +167,7 @@ impl<'a> Source<'a> {
             options,
             layout,
             evidence: Evidence::default(),
+            references: References::load(table, options)?,
             notes: Vec::new(),
         };
         // A later value such as 31/01/2024 settles an earlier one such as 01/02/2024.
@@ -171,6 +176,8 @@ impl<'a> Source<'a> {
         survey.by_ref().for_each(drop);
         let evidence = survey.converter.found;
         notes.extend(survey.short.notes());
+        notes.extend(survey.converter.doubts.notes(evidence));
+        notes.extend(std::mem::take(&mut survey.reference_warnings).into_values());
         drop(survey);
         notes.extend(evidence.notes());
         (source.evidence, source.notes) = (evidence, notes);
@@ -193,14 +200,18 @@ impl<'a> Source<'a> {
         Ok(Rows {
             records: match &self.layout {
                 Some(layout) => {
-                    Records::Delimited(delimited::Reader::new(text, layout.delimiter), layout)
+                    let reader =
+                        delimited::Reader::new(text, layout.delimiter, self.options.is_postgres());
+                    Records::Delimited(reader, layout)
                 }
                 None => Records::Json(json::Reader::new(text)),
             },
             source: self,
-            converter: Converter::new(self.options, delimiter, self.evidence),
+            converter: Converter::new(self.options, &self.references, delimiter, self.evidence),
             totals: Totals::default(),
             short: ShortRows::default(),
+            reference_warnings: BTreeMap::new(),
+            id: None,
             previous_line: 0,
             broken: false,
         })
@@ -219,6 +230,9 @@ pub struct Rows<'a> {
     converter: Converter<'a>,
     totals: Totals,
     short: ShortRows,
+    reference_warnings: BTreeMap<usize, String>,
+    /// The `id` column of the last row, if `--save-ids` needs it.
+    id: Option<String>,
     previous_line: u64,
     broken: bool,
 }
@@ -229,14 +243,21 @@ impl Rows<'_> {
         self.broken
     }
 
+    /// The id that the last row has in the file, if `--save-ids` is given.
+    pub(super) fn take_id(&mut self) -> Option<String> {
+        self.id.take()
+    }
+
     /// The outer error ends the file; the inner one concerns one row.
     fn read(&mut self) -> Result<Option<Result<Row, Invalid>>, Invalid> {
         let Source {
             input,
             table,
             options,
+            references,
             ..
         } = self.source;
+        let saves_ids = options.save_ids.is_some();
         loop {
             let (position, value) = match &mut self.records {
                 Records::Json(reader) => {
@@ -244,6 +265,9 @@ impl Rows<'_> {
                         return Ok(None);
                     };
                     let value = record.members(input).and_then(|members| {
+                        self.id = saves_ids
+                            .then(|| columns::id_of_object(table, options, &members))
+                            .flatten();
                         columns::from_object(table, &mut self.converter, record.position, members)
                     });
                     (record.position, value)
@@ -252,9 +276,12 @@ impl Rows<'_> {
                     let Some(record) = reader.next()? else {
                         return Ok(None);
                     };
-                    if record.line <= layout.header_line || record.is_blank() {
+                    if record.line <= layout.header_line
+                        || layout.columns.is_empty(&record, options)
+                    {
                         continue;
                     }
+                    self.id = saves_ids.then(|| layout.columns.id(&record)).flatten();
                     let mut value = layout
                         .columns
                         .row(table, &mut self.converter, input, &record);
@@ -262,6 +289,9 @@ impl Rows<'_> {
                         value = self.totals.check(&record, value);
                     }
                     if value.is_ok() && options.includes(record.line) {
+                        self.converter
+                            .doubts
+                            .row(&record, layout.delimiter, options);
                         self.short.check(&record, layout.columns.width());
                     }
                     (record.line.into(), value)
@@ -274,6 +304,9 @@ impl Rows<'_> {
                 return Err(Invalid::at(line, why));
             }
             if options.includes(line) {
+                if let Ok(row) = &value {
+                    references.check(row, &mut self.reference_warnings);
+                }
                 return Ok(Some(value.map(|value| Row { position, value })));
             }
         }

@@ -51,6 +51,12 @@ pub(super) struct Page {
     pub cursor: Option<String>,
 }
 
+/// The outcome of an insertion.
+pub(super) struct Inserted {
+    pub revision: u64,
+    pub ids: Vec<String>,
+}
+
 /// The stored outcome of a write.
 #[derive(Deserialize)]
 pub(super) struct Receipt {
@@ -141,14 +147,17 @@ impl Remote {
         }
     }
 
-    /// Sends an [`insertion`] as one mutation. Returns its revision.
-    pub(super) async fn insert(&self, insertion: Bytes, key: &str) -> Result<u64, AdminError> {
+    /// Sends an [`insertion`] as one mutation.
+    pub(super) async fn insert(&self, insertion: Bytes, key: &str) -> Result<Inserted, AdminError> {
         let body = Some(insertion);
         let path = self.call_path("m/__tables.write");
         let headers = [(header::IDEMPOTENCY_KEY, key.to_owned())];
         let answer = self.send(&path, &headers, body, self.timeout).await?;
         let revision = answer.header(header::REVISION).and_then(|r| r.parse().ok());
-        revision.ok_or_else(|| self.garbled("the revision header is missing"))
+        Ok(Inserted {
+            revision: revision.ok_or_else(|| self.garbled("the revision header is missing"))?,
+            ids: self.decode(&answer)?,
+        })
     }
 
     /// Looks up a receipt, waiting for a write that is still running.

@@ -24,8 +24,9 @@ use sha2::{Digest, Sha256};
 
 use super::{
     Remote, counted,
+    id_file::IdWriter,
     read::{Position, Rows},
-    remote::{PageRequest, Receipt, error_code, insertion},
+    remote::{Inserted, PageRequest, Receipt, error_code, insertion},
 };
 use crate::Failure;
 
@@ -59,6 +60,8 @@ pub(super) struct Report {
 struct Pending {
     position: Position,
     json: String,
+    /// Its id in the file, if ids are saved.
+    id: Option<String>,
 }
 
 pub(super) struct Upload<'a> {
@@ -79,6 +82,7 @@ pub(super) struct Upload<'a> {
     /// Whether the outcome of the last batch is unknown.
     in_doubt: bool,
     report: Report,
+    id_writer: Option<IdWriter>,
 }
 
 impl<'a> Upload<'a> {
@@ -102,6 +106,7 @@ impl<'a> Upload<'a> {
             batch_bytes: BATCH_BYTES,
             in_doubt: false,
             report: Report::default(),
+            id_writer: None,
         }
     }
 
@@ -109,6 +114,11 @@ impl<'a> Upload<'a> {
     pub fn guard_file(&mut self, path: &Path) {
         let name = digest(self.table, &path.to_string_lossy());
         self.file_key = Some(format!("import-file-{name}"));
+    }
+
+    /// Saves the new id of every row, including those that an earlier run has written.
+    pub fn save_ids(&mut self, writer: IdWriter) {
+        self.id_writer = Some(writer);
     }
 
     /// Writes all rows, or stops after the current batch once `interrupt` completes.
@@ -222,7 +232,8 @@ impl<'a> Upload<'a> {
             })?;
             let (position, json) = (row.position, row.value.to_string());
             bytes += json.len();
-            self.pending.push_back(Pending { position, json });
+            let id = self.rows.take_id();
+            self.pending.push_back(Pending { position, json, id });
         }
         Ok(())
     }
@@ -259,9 +270,9 @@ impl<'a> Upload<'a> {
         for (key, receipt) in &receipts {
             let count = receipt.result.as_ref().map_or(0, Vec::len);
             match self.remote.insert(self.insertion(count), key).await {
-                Ok(revision) => {
+                Ok(inserted) => {
                     self.report.already_imported += count as u64;
-                    self.advance(key, revision, count);
+                    self.advance(key, &inserted, count)?;
                     return Ok(None);
                 }
                 Err(error) if error_code(&error) == code::KEY_REUSED => {}
@@ -297,9 +308,9 @@ impl<'a> Upload<'a> {
             Err(_) => true,
         };
         let error = match sent {
-            Ok(revision) => {
+            Ok(inserted) => {
                 self.report.inserted += count as u64;
-                self.advance(&key, revision, count);
+                self.advance(&key, &inserted, count)?;
                 self.batch_rows = BATCH_ROWS.min(self.batch_rows + self.batch_rows.div_ceil(8));
                 return read.map(|()| true);
             }
@@ -336,10 +347,17 @@ impl<'a> Upload<'a> {
         insertion(self.table, rows)
     }
 
-    fn advance(&mut self, key: &str, revision: u64, count: usize) {
-        self.pending.drain(..count.min(self.pending.len()));
-        self.link = digest(key, &revision.to_string());
+    fn advance(&mut self, key: &str, inserted: &Inserted, count: usize) -> Result<(), Failure> {
+        let rows = Vec::from_iter(self.pending.drain(..count.min(self.pending.len())));
+        self.link = digest(key, &inserted.revision.to_string());
         self.bar.set_position(self.done());
+        let pairs = rows
+            .iter()
+            .filter_map(|row| row.id.as_ref())
+            .zip(&inserted.ids);
+        self.id_writer
+            .as_mut()
+            .map_or(Ok(()), |writer| writer.write(pairs))
     }
 
     fn key(&self, attempt: usize) -> String {

@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
+use parking_lot::Mutex;
 
 use super::{Env, Fut, LaneId};
 use crate::config::AppOptions;
@@ -39,6 +40,7 @@ impl Env {
                 env: self.clone(),
                 client: HttpClient::new(self, options),
                 variables: options.variables.as_deref().map(Arc::from),
+                warnings: Arc::default(),
             })
         })
     }
@@ -48,6 +50,8 @@ struct RealExternal {
     env: Env,
     client: HttpClient,
     variables: Option<Arc<std::path::Path>>,
+    /// The warnings about the `.env` file that have been logged.
+    warnings: Arc<Mutex<Vec<String>>>,
 }
 
 impl External for RealExternal {
@@ -64,7 +68,8 @@ impl External for RealExternal {
                 return VariableValues::new();
             };
             let wanted = names.clone();
-            let read = move || variable_files::read(&path, &wanted);
+            let logged = self.warnings.clone();
+            let read = move || variable_files::read(&path, &wanted, &mut logged.lock());
             let values = self.env.run_on(LaneId::Files, read).await;
             values.unwrap_or_else(|gone| variable_files::unreadable(&names, &gone.to_string()))
         })

@@ -4,7 +4,8 @@ use flower_api::manifest::{FieldType, Table};
 use serde_json::{Map, Value};
 
 use super::{
-    Invalid, Options, Position, convert::Converter, delimited::Record, input::Input, shown,
+    Invalid, Options, Position, convert::Converter, delimited::Record, input::Input,
+    references::id_text, shown,
 };
 use crate::{print, table::types::is_optional};
 
@@ -86,6 +87,8 @@ pub(super) struct Columns {
     names: Vec<String>,
     /// For each field of the table, the position of its column.
     sources: Vec<Option<usize>>,
+    /// The position of the `id` column.
+    id: Option<usize>,
 }
 
 impl Columns {
@@ -99,6 +102,7 @@ impl Columns {
         let mut columns = Self {
             names: Vec::new(),
             sources: vec![None; table.fields.len()],
+            id: None,
         };
         let (mut unmatched, mut width) = (Vec::new(), 0);
         for (at, cell) in header.cells.iter().enumerate() {
@@ -108,6 +112,7 @@ impl Columns {
             match target(table, options, name, Some(at + 1)) {
                 Target::Field(field) => columns.assign(table, header, field, at)?,
                 Target::Ignored => {}
+                Target::Id if options.save_ids.is_some() => columns.id = Some(at),
                 Target::Id => notes.push("ignored the id column; the rows get new ids".to_owned()),
                 Target::Unknown => unmatched.push(at),
             }
@@ -205,6 +210,7 @@ impl Columns {
                 let value = match cells.get(at) {
                     None if is_optional(ty) => Ok(None),
                     None => Err("the row ends before this column".to_owned()),
+                    Some(cell) if cell.null => converter.member(ty, None),
                     Some(cell) => input.checked(&cell.bytes).and_then(|text| {
                         converter.cell(ty, if cell.quoted { text } else { text.trim() })
                     }),
@@ -212,6 +218,20 @@ impl Columns {
                 value.map_err(|why| self.error(record, at, why))
             });
         assemble(&table.fields, values.collect())
+    }
+
+    /// Whether a record is not a row. From PostgreSQL, one that has all its cells always is.
+    pub fn is_empty(&self, record: &Record, options: &Options) -> bool {
+        record.is_blank() && !(options.is_postgres() && record.cells.len() == self.width())
+    }
+
+    /// The content of a row's `id` column.
+    pub fn id(&self, record: &Record) -> Option<String> {
+        let cell = record
+            .cells
+            .get(self.id?)
+            .filter(|cell| !cell.null && !cell.is_blank())?;
+        Some(String::from_utf8_lossy(&cell.bytes).trim().to_owned())
     }
 
     /// The number of columns in the header.
@@ -228,6 +248,20 @@ impl Columns {
 
     fn error(&self, record: &Record, at: usize, why: impl Into<String>) -> Invalid {
         Invalid::at(record.line, why).in_column(self.label(at))
+    }
+}
+
+/// The `id` member of a JSON object.
+pub(super) fn id_of_object(
+    table: &Table,
+    options: &Options,
+    members: &[(String, Value)],
+) -> Option<String> {
+    let is_id = |name: &str| matches!(target(table, options, name.trim(), None), Target::Id);
+    match &members.iter().find(|(name, _)| is_id(name))?.1 {
+        Value::String(id) if !id.trim().is_empty() => Some(id.trim().to_owned()),
+        Value::Number(id) => Some(id_text(id)),
+        _ => None,
     }
 }
 

@@ -4,8 +4,11 @@ use flower_api::manifest::FieldType;
 use serde_json::{Number, Value};
 
 use super::{
-    Options, number,
+    Options,
+    doubts::Doubts,
+    number,
     options::{DateOrder, Decimal},
+    references::{References, id_text},
     shown, time,
 };
 use crate::table::{
@@ -71,27 +74,40 @@ impl Evidence {
 
 pub(super) struct Converter<'a> {
     pub options: &'a Options,
+    references: &'a References,
     /// Absent for JSON.
     pub delimiter: Option<u8>,
     /// From an earlier pass over the whole file.
     pub known: Evidence,
     /// From the values converted so far.
     pub found: Evidence,
+    pub doubts: Doubts,
 }
 
 impl<'a> Converter<'a> {
-    pub fn new(options: &'a Options, delimiter: Option<u8>, known: Evidence) -> Self {
+    pub fn new(
+        options: &'a Options,
+        references: &'a References,
+        delimiter: Option<u8>,
+        known: Evidence,
+    ) -> Self {
         Self {
             options,
+            references,
             delimiter,
             known,
             found: Evidence::default(),
+            doubts: Doubts::default(),
         }
     }
 
     /// The checked value of a CSV cell; `None` if the field is absent.
     pub fn cell(&mut self, ty: &FieldType, text: &str) -> Result<Option<Value>, String> {
         let value = match ty.required() {
+            // PostgreSQL tells an empty text from none, and adds no apostrophes.
+            FieldType::Text { .. } if self.options.is_postgres() && !self.is_null(text) => {
+                Some(text.into())
+            }
             FieldType::Text { .. } | FieldType::Union { .. } | FieldType::OneOf { .. }
                 if text.is_empty() || self.is_null(text) =>
             {
@@ -151,9 +167,14 @@ impl<'a> Converter<'a> {
                 _ => self.parse(inner, &text)?,
             },
             (FieldType::Text { .. }, Value::Number(n)) if !n.is_f64() => n.to_string().into(),
+            (ty @ FieldType::Id { .. }, Value::Number(n)) => self.parse(ty, &id_text(&n))?,
             (ty @ FieldType::Bool, Value::Number(n)) => self.parse(ty, &n.to_string())?,
             (FieldType::Time, Value::Number(n)) if self.options.time_unit.is_some() => {
                 time::from_number(self, n.as_f64().unwrap_or_default())?.into()
+            }
+            (FieldType::Time, Value::Number(n)) => {
+                self.doubts.time(n.as_f64().unwrap_or_default());
+                n.into()
             }
             (FieldType::List { item, .. }, Value::Array(items)) => {
                 let items = items.into_iter().map(|value| self.coerce(item, value));
@@ -182,6 +203,7 @@ impl<'a> Converter<'a> {
             FieldType::Bool if is_any(&TRUE) => Ok(true.into()),
             FieldType::Bool if is_any(&FALSE) => Ok(false.into()),
             FieldType::Bool => Err("is not true or false".to_owned()),
+            FieldType::Id { table } => self.references.translate(table, text),
             FieldType::OneOf { values } => Ok(choice(values, original).into()),
             FieldType::List { .. } | FieldType::Record { .. } => {
                 return match serde_json::from_str(text) {

@@ -43,13 +43,14 @@ impl Layout {
             (Format::Json | Format::Jsonl, _) => return Ok(None),
             (_, Some(delimiter)) => vec![delimiter],
             (Format::Tsv, None) => b"\t,;|".to_vec(),
+            (Format::Postgres, None) => vec![b'\t'],
             (Format::Csv, None) => DELIMITERS.to_vec(),
         };
         // The header is the first row that names the most fields.
         let best = delimiters
             .into_iter()
             .flat_map(|delimiter| {
-                let rows = candidates(&sample, delimiter, options.header_line);
+                let rows = candidates(&sample, delimiter, options);
                 rows.enumerate()
                     .map(move |(above, row)| (delimiter, above, row))
             })
@@ -94,8 +95,13 @@ fn declared(sample: &[u8]) -> Option<u8> {
 }
 
 /// The rows that may be the header if the file has this delimiter.
-fn candidates(sample: &[u8], delimiter: u8, line: Option<u64>) -> impl Iterator<Item = Record> {
-    let mut reader = Reader::new(Text::new(sample), delimiter);
+fn candidates<'a>(
+    sample: &'a [u8],
+    delimiter: u8,
+    options: &Options,
+) -> impl Iterator<Item = Record> + use<'a> {
+    let mut reader = Reader::new(Text::new(sample), delimiter, options.is_postgres());
+    let line = options.header_line;
     std::iter::from_fn(move || reader.next().ok().flatten())
         .filter(move |row| !row.is_blank() && line.is_none_or(|line| line == row.line))
         .take(SAMPLE_ROWS)

@@ -92,16 +92,29 @@ fn resolve(
     let reading =
         |mark| read(digits, mark).filter(|plain| !scientific || plain.len() == digits.len());
     let (point, comma) = (reading(Decimal::Point), reading(Decimal::Comma));
-    let mark = match (converter.options.decimal, &point, &comma) {
+    let given = converter
+        .options
+        .decimal
+        .or(converter.options.is_postgres().then_some(Decimal::Point));
+    let mark = match (given, &point, &comma) {
         (_, None, None) => return Err(NOT_A_NUMBER.to_owned()),
         (Some(mark), _, _) => mark,
         (None, Some(point), Some(comma)) if point == comma => Decimal::Point,
-        (None, Some(point), Some(comma)) => likely_mark(converter, digits, integer).ok_or_else(|| {
-            format!(
-                "is ambiguous; pass --decimal point to read it as {point}, or --decimal comma to \
-                 read it as {comma}"
-            )
-        })?,
+        (None, Some(point), Some(comma)) => {
+            let usual = usual_mark(converter.delimiter, digits, integer);
+            converter.doubts.number(digits, point, comma, usual);
+            let likely = match converter.known.decimal {
+                Seen::Only(mark) => Some(mark),
+                Seen::Mixed => None,
+                Seen::Nothing => usual,
+            };
+            likely.ok_or_else(|| {
+                format!(
+                    "is ambiguous; pass --decimal point to read it as {point}, or --decimal comma \
+                     to read it as {comma}"
+                )
+            })?
+        }
         (None, point, _) => {
             let mark = point.as_ref().map_or(Decimal::Comma, |_| Decimal::Point);
             converter.found.decimal.add(mark);
@@ -112,23 +125,18 @@ fn resolve(
     plain.ok_or_else(|| "does not have the decimal mark that --decimal names".to_owned())
 }
 
-/// Settles a value such as 1.234 or 1,234, if the rest of the file or the field's type does.
-fn likely_mark(converter: &Converter, digits: &str, integer: bool) -> Option<Decimal> {
+/// Settles a value such as 1.234 or 1,234, if the file's separator or the field's type does.
+fn usual_mark(delimiter: Option<u8>, digits: &str, integer: bool) -> Option<Decimal> {
     let has_point = digits.contains('.');
     // Locales with a decimal comma do not separate columns with commas.
-    let standard = matches!(converter.delimiter, None | Some(b','));
-    match converter.known.decimal {
-        Seen::Only(mark) => Some(mark),
-        Seen::Mixed => None,
-        Seen::Nothing if standard && (has_point || integer) => Some(Decimal::Point),
-        // An integer has no fraction, so the mark groups thousands. 1.000 could still be 1.
-        Seen::Nothing if integer && !digits.ends_with("000") => Some(if has_point {
-            Decimal::Comma
-        } else {
-            Decimal::Point
-        }),
-        Seen::Nothing => None,
+    if matches!(delimiter, None | Some(b',')) && (has_point || integer) {
+        return Some(Decimal::Point);
     }
+    // An integer has no fraction, so the mark groups thousands. 1.000 could still be 1.
+    (integer && !digits.ends_with("000")).then_some(match has_point {
+        true => Decimal::Comma,
+        false => Decimal::Point,
+    })
 }
 
 /// The plain form of `digits` with this decimal mark, if their grouping is valid.

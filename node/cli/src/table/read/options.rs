@@ -1,5 +1,7 @@
 //! The flags that settle how a file is read.
 
+use std::path::PathBuf;
+
 use clap::{Args, ValueEnum};
 use encoding_rs::Encoding;
 use jiff::tz::TimeZone;
@@ -9,7 +11,7 @@ use jiff::tz::TimeZone;
 #[group(requires = "table", multiple = true)]
 #[command(next_help_heading = "Table import")]
 pub struct Options {
-    /// The file's format; detected by default.
+    /// The file's format; detected by default, except for postgres, the text format of COPY.
     #[arg(long, value_enum)]
     pub(super) format: Option<Format>,
     /// The file's encoding, such as windows-1252, windows-1251, macintosh or shift_jis.
@@ -54,9 +56,19 @@ pub struct Options {
     /// The time zone of times without an offset, such as Europe/Paris or +02:00; UTC by default.
     #[arg(long, value_name = "ZONE", value_parser = time_zone, allow_hyphen_values = true)]
     pub(super) time_zone: Option<TimeZone>,
+    /// Append each row's id in the file and its new id to FILE, for a later --map-ids.
+    #[arg(long, value_name = "FILE")]
+    pub(in crate::table) save_ids: Option<PathBuf>,
+    /// Translate references to TABLE with the FILE that its import saved. Can be repeated.
+    #[arg(long, value_name = "TABLE=FILE", value_parser = id_file)]
+    pub(super) map_ids: Vec<(String, PathBuf)>,
 }
 
 impl Options {
+    pub(super) fn is_postgres(&self) -> bool {
+        self.format == Some(Format::Postgres)
+    }
+
     pub(super) fn names(&self, line: u64) -> bool {
         self.from_line == Some(line) || self.skip_line.contains(&line)
     }
@@ -73,6 +85,7 @@ pub(super) enum Format {
     Json,
     #[value(alias = "ndjson")]
     Jsonl,
+    Postgres,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -100,6 +113,7 @@ pub(super) enum DateOrder {
 pub(super) enum TimeUnit {
     Ms,
     Seconds,
+    Microseconds,
     Excel,
 }
 
@@ -121,6 +135,13 @@ fn mapping(text: &str) -> Result<(String, String), &'static str> {
         .rsplit_once('=')
         .ok_or("expected COLUMN=FIELD, such as 'Unit price=price'")?;
     Ok((column.to_owned(), field.to_owned()))
+}
+
+fn id_file(text: &str) -> Result<(String, PathBuf), &'static str> {
+    let (table, file) = text
+        .split_once('=')
+        .ok_or("expected TABLE=FILE, such as issues=issues.ids")?;
+    Ok((table.to_owned(), file.into()))
 }
 
 fn time_zone(name: &str) -> Result<TimeZone, &'static str> {

@@ -8,6 +8,7 @@ use jiff::{
 
 use super::{
     convert::{Converter, Seen},
+    doubts::PLAUSIBLE_MS,
     number,
     options::{DateOrder, TimeUnit},
 };
@@ -35,8 +36,6 @@ const WEEKDAYS: [&str; 7] = [
     "saturday",
     "sunday",
 ];
-/// Smaller numbers would be before March 1973 in milliseconds, and more likely have another unit.
-const PLAUSIBLE_MS: f64 = 1e11;
 const NOT_A_DATE: &str = "is not a valid date; write it like 2024-01-31 or 2024-01-31T14:30:00Z";
 
 pub(super) fn parse(converter: &mut Converter, text: &str) -> Result<i64, String> {
@@ -71,7 +70,11 @@ pub(super) fn parse(converter: &mut Converter, text: &str) -> Result<i64, String
 pub(super) fn from_number(converter: &mut Converter, number: f64) -> Result<i64, String> {
     match converter.options.time_unit {
         Some(TimeUnit::Ms) => Ok(number.round() as i64),
-        None if number.abs() >= PLAUSIBLE_MS => Ok(number.round() as i64),
+        None if number.abs() >= PLAUSIBLE_MS.start => {
+            converter.doubts.time(number);
+            Ok(number.round() as i64)
+        }
+        Some(TimeUnit::Microseconds) => Ok((number / 1e3).floor() as i64),
         Some(TimeUnit::Seconds) => Ok((number * 1e3).round() as i64),
         Some(TimeUnit::Excel) => {
             // Excel counts a 29 February 1900, which did not exist.
@@ -184,13 +187,16 @@ fn year_last(converter: &mut Converter, text: &str, numbers: [&str; 3]) -> Resul
         (Some(order), _, _) => order,
         // 24-03-15 may also start with its year.
         (None, _, _) if year.len() == 2 && text.contains('-') => return Err(AMBIGUOUS.to_owned()),
-        (None, Some(one), Some(other)) => match converter.known.date_order {
-            _ if one == other => return Ok(one),
-            Seen::Only(order) => order,
-            // Dates with dots start with the day in every locale.
-            Seen::Nothing if text.contains('.') => DateOrder::Dmy,
-            _ => return Err(AMBIGUOUS.to_owned()),
-        },
+        (None, Some(one), Some(other)) if one == other => return Ok(one),
+        (None, Some(_), Some(_)) => {
+            converter.doubts.date(text);
+            match converter.known.date_order {
+                Seen::Only(order) => order,
+                // Dates with dots start with the day in every locale.
+                Seen::Nothing if text.contains('.') => DateOrder::Dmy,
+                _ => return Err(AMBIGUOUS.to_owned()),
+            }
+        }
         (None, day_first, _) => {
             let order = day_first.map_or(DateOrder::Mdy, |_| DateOrder::Dmy);
             converter.found.date_order.add(order);

@@ -7,20 +7,29 @@ use flower_api::dotenv;
 use super::VariableValues;
 use crate::host::Host;
 
-pub(super) fn read(path: &Path, names: &[String]) -> VariableValues {
+/// `logged` holds the warnings of the last read, which are not repeated.
+pub(super) fn read(path: &Path, names: &[String], logged: &mut Vec<String>) -> VariableValues {
     if Host::default().is_dir(path) {
         let value = |name: &String| Some((name.clone(), read_file(&path.join(name)).transpose()?));
         return names.iter().filter_map(value).collect();
     }
     let parse = |text: Option<String>| {
-        dotenv::parse(&text.unwrap_or_default()).map_err(|why| format!("{}, {why}", path.display()))
+        dotenv::parse_with_warnings(&text.unwrap_or_default())
+            .map_err(|why| format!("{}, {why}", path.display()))
     };
     match read_file(path).and_then(parse) {
-        Ok(all) => all
-            .into_iter()
-            .filter(|(name, _)| names.contains(name))
-            .map(|(name, value)| (name, Ok(value)))
-            .collect(),
+        Ok((mut all, mut warnings)) => {
+            // Any other name may be a piece of a secret.
+            warnings.retain(|(name, _)| names.contains(name));
+            for (_, warning) in warnings.iter().filter(|(_, text)| !logged.contains(text)) {
+                tracing::warn!(target: "app", "{}: {warning}", path.display());
+            }
+            *logged = warnings.into_iter().map(|(_, text)| text).collect();
+            all.retain(|name, _| names.contains(name));
+            all.into_iter()
+                .map(|(name, value)| (name, Ok(value)))
+                .collect()
+        }
         Err(why) => unreadable(names, &why),
     }
 }
