@@ -119,6 +119,8 @@ export type Index<F extends Fields> =
       readonly search: readonly (keyof F & string)[] | { readonly [K in keyof F]?: number };
       /** Fields that every search must give a value for. */
       readonly on?: readonly (keyof F & string)[];
+      /** Rebuilds an index from release 0.2.0 with the tokenizer that new indexes get. */
+      readonly tokenizer?: 2;
     };
 
 /** A declared table. */

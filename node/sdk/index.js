@@ -188,7 +188,7 @@ function indexesOf(name, indexes) {
     const declared = indexes[index];
     const where = `index ${index} of table ${name}`;
     if (isObject(declared) && declared.search !== undefined) {
-      refuseUnknown(declared, ["search", "on"], where);
+      refuseUnknown(declared, ["search", "on", "tokenizer"], where);
       out[index] = textIndex(declared, where);
       continue;
     }

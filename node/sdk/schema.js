@@ -15,11 +15,11 @@
 const MAX_WEIGHT = 100;
 
 /**
- * The manifest form of `{ search, on }`.
- * @param {{ search: unknown, on?: unknown }} declared
+ * The manifest form of `{ search, on, tokenizer }`.
+ * @param {{ search: unknown, on?: unknown, tokenizer?: unknown }} declared
  * @param {string} where
  */
-export function textIndex({ search, on = [] }, where) {
+export function textIndex({ search, on = [], tokenizer }, where) {
   const fields = Array.isArray(search) ? search.map((field) => [field, 1]) : Object.entries(Object(search));
   const valid = fields.every(
     ([field, weight]) => typeof field === "string" && Number.isInteger(weight) && weight >= 1 && weight <= MAX_WEIGHT,
@@ -30,7 +30,8 @@ export function textIndex({ search, on = [] }, where) {
         "and on an array of field names",
     );
   }
-  return { on: [...on], search: { fields, version: 1 } };
+  if (tokenizer !== undefined && tokenizer !== 2) throw new TypeError(`${where}: tokenizer must be 2, or be left out`);
+  return { on: [...on], search: { fields, version: tokenizer ?? 1 } };
 }
 
 /**

@@ -76,7 +76,8 @@ pub struct Header {
 pub struct Bundle {
     /// SHA-256 of the source, hex.
     pub hash: String,
-    /// The manifest, for information only. An import derives it from the source.
+    /// The manifest, with the versions that the text indexes have. An import derives its own from the
+    /// source, and takes only the feature level from this one.
     pub manifest: Manifest,
     /// One ES module.
     pub source: String,

@@ -42,7 +42,14 @@ pub struct Manifest {
 impl Manifest {
     /// The feature level that a group needs to run the bundle.
     pub fn feature_level(&self) -> FeatureLevel {
-        if self.actions.values().any(|action| action.strict_retries) {
+        let indexes = self
+            .tables
+            .values()
+            .flat_map(|table| table.indexes.values());
+        let mut searches = indexes.filter_map(|index| index.search.as_ref());
+        if self.actions.values().any(|action| action.strict_retries)
+            || searches.any(|search| search.version > 1)
+        {
             return FeatureLevel::WORKFLOWS;
         }
         if self.derived.values().any(|value| value.version.is_some())
@@ -117,7 +124,7 @@ pub enum OnDelete {
 pub struct Search {
     /// Field names, each with its weight in the ranking.
     pub fields: Vec<(String, u8)>,
-    /// The version of the tokenizer and the ranking.
+    /// The version of the tokenizer and the ranking that it asks for. A new index may get a later one.
     pub version: u32,
 }
 

@@ -208,7 +208,8 @@ pub fn load_shared(group: &dyn View, hash: &str) -> Result<Arc<Deployment>, View
 /// # Errors
 /// If the record is corrupt.
 pub fn feature_level(record: &[u8]) -> Result<FeatureLevel, ViewError> {
-    Ok(record::decode_bundle("", record)?.manifest.feature_level())
+    let deployment = record::decode_bundle("", record)?;
+    Ok(deployment.manifest_with_tokenizers().feature_level())
 }
 
 /// Loads the active deployment.
@@ -277,5 +278,6 @@ mod staging;
 mod sweep;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tokenizers;
 mod unlink;
 pub(crate) mod walk;

@@ -301,11 +301,14 @@ impl Group {
         }
     }
 
-    /// Runs a command on this leader, enabling [`Command::feature_level`] first if necessary.
+    /// Runs a command on this leader, enabling the feature level that it needs first if necessary.
     pub async fn lead_gated(&self, work: Command, deadline: Mono) -> Result<Reply, Box<Problem>> {
         match self.router.lead(work.clone(), deadline).await {
             Err(problem) if problem.code == admin::code::UPGRADE_REQUIRED => {
-                let level = work.feature_level();
+                let needed = problem
+                    .data
+                    .and_then(|data| data["featureLevel"].as_u64()?.try_into().ok());
+                let level = needed.map_or(work.feature_level(), flower_api::features::FeatureLevel);
                 self.consensus.raise_feature_level(level).await?;
                 self.mark(Mark::FeatureLevel(level), deadline).await?;
                 self.router.lead(work, deadline).await

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { eventually, startDev } from "./dev-cluster.mjs";
+import { project } from "./project.mjs";
 import { randomRow, randomSearch, scores, seeded } from "./search-model.mjs";
 
 const APP = readFileSync(new URL("search.js", import.meta.url), "utf8");
@@ -71,11 +72,13 @@ test("a text index", async (t) => {
 
   await t.test("ignores case, accents and width, and finds Chinese and Japanese", async () => {
     const long = "x".repeat(100);
-    await add("text", "Crème Brûlée", "STRASSE in Łódź", "ＡＢＣ ｶﾞｽ", "東京タワーに行く", "京都の東", "分布式数据库", "数据 仓库", long);
+    await add("text", "Crème Brûlée", "STRASSE in Łódź", "ＡＢＣ ｶﾞｽ", "東京タワーに行く", "京都の東", "分布式数据库", "数据 仓库", "Acme™ Widget", long);
     for (const [text, ...expected] of [
       ["creme BRUL", "Crème Brûlée"],
       ["cre\u0300me", "Crème Brûlée"],
       ["straße lodz", "STRASSE in Łódź"],
+      ["acme widget", "Acme™ Widget"],
+      ["ACME™ wid", "Acme™ Widget"],
       ["abc ガス", "ＡＢＣ ｶﾞｽ"],
       ["東京", "東京タワーに行く"],
       ["タワー", "東京タワーに行く"],
@@ -166,6 +169,33 @@ test("a text index", async (t) => {
   });
 });
 
+test("a common word does not make a search of rarer ones read every row", async (t) => {
+  const { client } = await startDev(t, APP, { env: { FLOWER_LIMIT_ROWS_READ: "5000" } });
+  const both = [1200, 3600];
+  const title = (n) => `customer${n % 5 === 0 ? " red" : ""}${n % 5 === 1 || both.includes(n) ? " blue" : ""}`;
+  for (let from = 0; from < 5500; from += 500) {
+    await client.mutate("write", { rows: Array.from({ length: 500 }, (_, n) => ({ project: "one", status: "open", tags: [], title: title(from + n) })) });
+  }
+  const text = "customer red blue ";
+  assert.deepEqual(await client.query("titles", { project: "one", text, n: 10 }), both.map(title));
+  assert.equal(new Set((await allPages(client, { text, where: { project: "one" } }, 1)).ids).size, both.length);
+  assert.equal(new Set((await allPages(client, { text: "customer red ", where: { project: "one" } }, 400)).ids).size, 1100);
+});
+
+test("a new index has the new tokenizer in every group, and in an import", async (t) => {
+  const plain = APP.replace(/\{ search: .*\] \}/, '["project"]');
+  const [dev, other] = await Promise.all([startDev(t, plain, { groups: 2 }), startDev(t, plain)]);
+  await dev.flower("partition create acme --group 1");
+  await dev.client.partition("acme").mutate("write", { rows: [{ project: "one", status: "open", tags: [], title: "Acme™ Widget" }] });
+  const finds = async (client) => assert.deepEqual(await client.query("titles", { project: "one", text: "acme widget" }), ["Acme™ Widget"]);
+  await dev.deploy(APP);
+  await finds(dev.client.partition("acme"));
+  const file = project(t, {}, { packages: false }).path("../export.ndjson");
+  await dev.flower(`export --partition acme ${file}`);
+  await other.flower(`import ${file}`);
+  await finds(other.client);
+});
+
 test("a deployment indexes existing rows, and rejects bad declarations", async (t) => {
   const declaring = (index) => APP.replace(/\{ search: .*\] \}/, index);
   const dev = await startDev(t, declaring('["project"]'));
@@ -185,6 +215,7 @@ test("a deployment indexes existing rows, and rejects bad declarations", async (
     ['{ search: ["colour"] }', /colour/],
     ["{ search: [] }", /byText/],
     ["{ search: { title: 0 } }", /weights from 1 to 100/],
+    ['{ search: ["title"], tokenizer: 3 }', /tokenizer must be 2/],
     ['{ search: ["title"], unique: true }', /unique/],
   ]) {
     dev.write("bad.js", declaring(index));

@@ -64,6 +64,34 @@ async fn a_search_finds_old_and_new_rows_by_the_same_terms() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_text_index_keeps_its_tokenizer_until_the_application_asks() {
+    let node = DDBD74A.open(quick()).await;
+    let sale = json!({ "receipt": "Acme™ Widget", "shop": "Zoë 0", "cents": 1 });
+    node.http.mutate("sell", "acme", sale).await.ok();
+    let export = std::fs::read_to_string(DDBD74A.file("export.ndjson")).unwrap();
+    let bundle = records(&export, "bundle").remove(0);
+    let dir = tempfile::tempdir().unwrap();
+    let app = dir.path().join("app.js");
+    let declared = r#"search: ["shop", "receipt"]"#;
+    for (declaration, matches, level) in [
+        (declared, 0, 4),
+        (r#"search: ["receipt"]"#, 0, 4),
+        (r#"search: ["receipt"], tokenizer: 2"#, 1, 5),
+        (r#"search: ["receipt"]"#, 1, 5),
+    ] {
+        let source = bundle["source"].as_str().unwrap();
+        std::fs::write(&app, source.replace(declared, declaration)).unwrap();
+        admin(&node, &["deploy", app.to_str().unwrap()]);
+        let found = node
+            .http
+            .query("find", "fresh", json!({ "text": "acme widget" }));
+        let found = found.await.ok().as_array().unwrap().len();
+        let levels = node.http.report().await.feature_levels.unwrap();
+        assert_eq!((found, levels.current), (matches, level), "{declaration}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_deployment_keeps_versioned_values_and_repeats_no_migration() {
     let node = DDBD74A.open(quick()).await;
     let export = std::fs::read_to_string(DDBD74A.file("export.ndjson")).unwrap();

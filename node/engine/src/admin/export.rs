@@ -158,7 +158,7 @@ impl Exporter {
         let deployment = deployment.ok_or_else(|| damaged("the active deployment"))?;
         let bundle = wire::Bundle {
             hash,
-            manifest: deployment.manifest.clone(),
+            manifest: deployment.manifest_with_tokenizers(),
             source: deployment.source.to_string(),
         };
         self.deployment = Some(deployment);

@@ -16,7 +16,7 @@ use serde_json::Value;
 use super::{
     codec,
     record::{self, Row},
-    text,
+    text::{self, Tokenizer},
     totals::Totals,
 };
 use crate::error::ViewError;
@@ -61,6 +61,12 @@ impl<'a> StoredIndex<'a> {
         found.unwrap_or(&Value::Null)
     }
 
+    /// The version of a text index; `None` for an ordered one.
+    pub fn tokenizer(&self) -> Option<Tokenizer> {
+        let search = self.declared.search.as_ref()?;
+        Some(Tokenizer::of(search, self.physical))
+    }
+
     /// The terms of a row that `keep` selects, with their weights; none in an ordered index.
     pub fn terms(&self, row: &'a Row, keep: impl Fn(&str) -> bool) -> BTreeMap<String, u32> {
         let fields = self
@@ -69,7 +75,7 @@ impl<'a> StoredIndex<'a> {
             .iter()
             .flat_map(|search| &search.fields);
         let values = fields.map(|(field, weight)| (self.value(row, field), *weight));
-        text::weights(values, keep)
+        text::weights(self.tokenizer().unwrap_or(Tokenizer::V1), values, keep)
     }
 
     fn text_entries(&self, row: &'a Row, id: &str) -> Result<Entries, String> {

@@ -65,7 +65,7 @@ pub(crate) fn index_prefix(table: &str, physical: &str) -> Vec<u8> {
 
 /// The maximum length of an index entry's key, including a revision suffix in the index's name.
 pub(crate) const ENTRY_KEY_BYTES: usize =
-    limits::KEY_BYTES as usize + ".18446744073709551615".len();
+    limits::KEY_BYTES as usize + ".18446744073709551615.v2".len();
 
 /// The length of an entry's key that counts towards its limit. It excludes the revision in the
 /// index's stored name, which varies between databases, so that all of them accept the same rows.

@@ -1,26 +1,75 @@
 //! The tokenizer and ranking of text indexes. Both determine stored keys, so a change to either
-//! needs a new [`VERSION`].
+//! needs a new [`Tokenizer`].
 //!
 //! Scripts that do not put spaces between words are indexed as overlapping pairs of characters,
 //! which needs no dictionary. A term's weight depends only on its own row, so writers share no
 //! statistics, and a row keeps its rank when other rows change.
 
-use std::{borrow::Cow, collections::BTreeMap};
+use std::collections::BTreeMap;
 
+use flower_api::manifest::Search;
 use icu_normalizer::{
     ComposingNormalizerBorrowed, DecomposingNormalizerBorrowed,
     properties::CanonicalCombiningClassMapBorrowed,
 };
 use serde_json::Value;
 
-/// The version that a text index declares.
-pub(crate) const VERSION: u32 = 1;
 /// Longer words are truncated.
 const TERM_BYTES: usize = 64;
 /// BM25's parameters, and the field length in terms at which they make no adjustment.
 const K1: f64 = 1.2;
 const B: f64 = 0.75;
 const TYPICAL_TERMS: f64 = 32.0;
+
+/// The version of a text index.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tokenizer {
+    /// Folds text and then splits it, so "Acme™" is the word "acmetm".
+    V1 = 1,
+    /// Symbols separate words, even those that fold to letters.
+    V2 = 2,
+}
+
+/// Ends the stored name of an index of version 2. The manifest cannot say which version an index
+/// has, because partitions share it by the bundle's hash, whatever release built their indexes.
+pub(crate) const V2_SUFFIX: &str = ".v2";
+
+impl Tokenizer {
+    /// The version of a text index with this stored name. A declaration has version 1 unless it asks
+    /// for another.
+    pub fn of(declared: &Search, physical: &str) -> Self {
+        match declared.version == Self::V2 as u32 || physical.ends_with(V2_SUFFIX) {
+            true => Self::V2,
+            false => Self::V1,
+        }
+    }
+
+    /// The form of a text in which each run of word characters is a word.
+    fn prepare(self, text: &str) -> String {
+        match self == Self::V1 || text.is_ascii() {
+            true => fold(text),
+            false => fold(&separate(text)),
+        }
+    }
+}
+
+/// Keeps folding from joining words: a symbol such as ™ becomes punctuation, and ½ starts a word.
+/// Radicals and other symbols that stand for a character of an unspaced script stay.
+fn separate(text: &str) -> String {
+    let folds_to_letters = |c: char| {
+        let mut parts = DecomposingNormalizerBorrowed::new_nfkd().normalize_iter([c].into_iter());
+        parts.any(|part| part.is_ascii_alphanumeric() || part.is_lowercase() || part.is_uppercase())
+    };
+    let mut separated = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            '¼'..='¾' | '\u{2150}'..='\u{215f}' => separated.extend(['/', c]),
+            c if !c.is_ascii() && !is_word(c) && folds_to_letters(c) => separated.push('/'),
+            c => separated.push(c),
+        }
+    }
+    separated
+}
 
 /// Accents, and the optional vowel marks of Hebrew and Arabic. Other marks distinguish letters.
 fn is_accent(c: char) -> bool {
@@ -43,9 +92,9 @@ fn is_word(c: char) -> bool {
 }
 
 /// Removes differences of case, accents and width.
-fn fold(text: &str) -> Cow<'_, str> {
+fn fold(text: &str) -> String {
     if text.is_ascii() {
-        return text.to_ascii_lowercase().into();
+        return text.to_ascii_lowercase();
     }
     let bare = DecomposingNormalizerBorrowed::new_nfkd()
         .normalize_iter(text.chars())
@@ -66,7 +115,7 @@ fn fold(text: &str) -> Cow<'_, str> {
             c => folded.push(c),
         }
     }
-    folded.into()
+    folded
 }
 
 /// The runs of word characters in folded text, and whether each is in an unspaced script.
@@ -102,6 +151,7 @@ fn terms_of((run, unspaced): (&str, bool)) -> impl Iterator<Item = &str> {
 /// The terms of a row that `keep` selects, with their weights. `fields` yields each searchable
 /// value, which is a string or a list of them, with the weight of its field.
 pub(crate) fn weights<'a>(
+    tokenizer: Tokenizer,
     fields: impl Iterator<Item = (&'a Value, u8)>,
     keep: impl Fn(&str) -> bool,
 ) -> BTreeMap<String, u32> {
@@ -110,7 +160,8 @@ pub(crate) fn weights<'a>(
         let items = value
             .as_array()
             .map_or(std::slice::from_ref(value), Vec::as_slice);
-        let texts: Vec<_> = items.iter().filter_map(Value::as_str).map(fold).collect();
+        let texts = items.iter().filter_map(Value::as_str);
+        let texts = Vec::from_iter(texts.map(|text| tokenizer.prepare(text)));
         let (mut counts, mut length) = (BTreeMap::<&str, f64>::new(), 0_u32);
         for term in texts.iter().flat_map(|text| runs(text)).flat_map(terms_of) {
             length += 1;
@@ -153,8 +204,8 @@ impl Word {
 }
 
 /// The distinct words of a search, longest first. The last is a prefix, unless a space follows it.
-pub(crate) fn words(search: &str) -> Vec<Word> {
-    let folded = fold(search);
+pub(crate) fn words(tokenizer: Tokenizer, search: &str) -> Vec<Word> {
+    let folded = tokenizer.prepare(search);
     let mut words = Vec::new();
     let mut runs = runs(&folded).peekable();
     while let Some(run @ (text, unspaced)) = runs.next() {
@@ -181,13 +232,13 @@ pub(crate) fn words(search: &str) -> Vec<Word> {
 mod tests {
     use super::*;
 
-    fn terms(text: &str) -> String {
-        let all = weights([(&Value::from(text), 1)].into_iter(), |_| true);
+    fn terms(tokenizer: Tokenizer, text: &str) -> String {
+        let all = weights(tokenizer, [(&Value::from(text), 1)].into_iter(), |_| true);
         Vec::from_iter(all.into_keys()).join(" ")
     }
 
     #[test]
-    fn terms_of_version_1() {
+    fn terms_of_both_versions() {
         for (text, expected) in [
             (
                 "The QUICK-brown fox's 2nd_run",
@@ -204,15 +255,36 @@ mod tests {
             ("हिन्दी", "हिन्दी"),
             ("\0 🙂 …", ""),
         ] {
-            assert_eq!(terms(text), expected, "{text}");
+            for tokenizer in [Tokenizer::V1, Tokenizer::V2] {
+                assert_eq!(terms(tokenizer, text), expected, "{text}");
+            }
         }
-        assert_eq!(terms(&"ж".repeat(100)), "ж".repeat(32));
+        assert_eq!(terms(Tokenizer::V1, &"ж".repeat(100)), "ж".repeat(32));
+    }
+
+    #[test]
+    fn only_version_2_splits_words_at_symbols() {
+        for (text, old, new) in [
+            ("Acme™ Widget℠", "acmetm widgetsm", "acme widget"),
+            ("Acme™\u{fe0f}Pro", "acmetmpro", "acme pro"),
+            ("№5 20℃ 3㎏", "20 3kg c no5", "20 3 5"),
+            ("1½ m²", "11 2 m2", "1 2 m2"),
+            ("\u{2f08}口", "人口 口", "人口 口"),
+            ("co\u{ad}op", "coop", "coop"),
+        ] {
+            assert_eq!(
+                [Tokenizer::V1, Tokenizer::V2].map(|one| terms(one, text)),
+                [old, new]
+            );
+        }
     }
 
     #[test]
     fn weights_of_version_1() {
         let (title, body) = (Value::from("red fox"), Value::from(vec!["red red", "hen"]));
-        let all = weights([(&title, 3), (&body, 1)].into_iter(), |_| true);
+        let all = weights(Tokenizer::V1, [(&title, 3), (&body, 1)].into_iter(), |_| {
+            true
+        });
         assert_eq!(Vec::from_iter(all.into_values()), [567, 182, 567 + 213]);
     }
 
@@ -227,7 +299,10 @@ mod tests {
             ("!?", ""),
         ] {
             let shown = |word: Word| word.text + if word.prefix { "*" } else { "" };
-            let found: Vec<_> = words(search).into_iter().map(shown).collect();
+            let found: Vec<_> = words(Tokenizer::V2, search)
+                .into_iter()
+                .map(shown)
+                .collect();
             assert_eq!(found.join(" "), expected);
         }
     }

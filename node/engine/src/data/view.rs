@@ -438,3 +438,14 @@ impl View for MemoryView {
         Ok(())
     }
 }
+
+/// The feature level that the group has reached.
+pub(crate) fn feature_level(
+    view: &dyn View,
+) -> Result<flower_api::features::FeatureLevel, ViewError> {
+    let stored = view.get(Space::Meta, super::key::meta::FEATURE_LEVEL)?;
+    let level = stored.and_then(|bytes| bytes.last_chunk().copied());
+    Ok(flower_api::features::FeatureLevel(
+        level.map_or(0, u16::from_be_bytes),
+    ))
+}

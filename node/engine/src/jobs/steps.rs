@@ -15,8 +15,8 @@ use serde_json::json;
 
 use super::Store;
 use crate::{
-    CallError, Space, View, ViewError,
-    data::{jobs::STEPS, key::meta},
+    CallError, View, ViewError,
+    data::{jobs::STEPS, view::feature_level},
     txn::transaction::{Result, damaged},
 };
 
@@ -28,9 +28,7 @@ type Steps = BTreeMap<String, String>;
 /// # Errors
 /// If the state cannot be read.
 pub fn supports_steps(view: &dyn View) -> std::result::Result<bool, ViewError> {
-    let level = view.get(Space::Meta, meta::FEATURE_LEVEL)?;
-    let level = level.and_then(|bytes| bytes.first_chunk().copied().map(u64::from_be_bytes));
-    Ok(level >= Some(FeatureLevel::WORKFLOWS.0.into()))
+    Ok(feature_level(view)? >= FeatureLevel::WORKFLOWS)
 }
 
 impl Store<'_> {

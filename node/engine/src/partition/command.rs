@@ -171,6 +171,24 @@ impl Command {
         }
     }
 
+    /// The feature level that a canary needs for the text indexes that the cluster's bundle lacks.
+    pub(crate) fn level_for_new_indexes(
+        &self,
+        group: &dyn View,
+    ) -> Result<FeatureLevel, ViewError> {
+        let Self::StartCanary(_, bundle) = self else {
+            return Ok(FeatureLevel::BASE);
+        };
+        crate::deploy::tokenizers::level_for_new_indexes(
+            &bundle.manifest().unwrap_or_default(),
+            || {
+                let hash = catalog::config(group)?.and_then(|config| config.bundle);
+                hash.map(|hash| crate::deploy::load_shared(group, &hash))
+                    .transpose()
+            },
+        )
+    }
+
     /// The counters that the sequencer must reach before it runs this command.
     pub(crate) fn floor(&self) -> Floor {
         match self {

@@ -206,6 +206,32 @@ impl Command {
         }
     }
 
+    /// Like [`Self::feature_level`], including what depends on the state that the command meets.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn feature_level_in(
+        &self,
+        view: &dyn crate::View,
+    ) -> Result<FeatureLevel, crate::ViewError> {
+        use crate::deploy::{self, tokenizers::level_for_new_indexes};
+        let for_indexes = match self {
+            Self::Deploy { manifest, .. } | Self::Stage(_, manifest) => {
+                level_for_new_indexes(manifest, || deploy::current(view))?
+            }
+            Self::Partitions(command) => command.level_for_new_indexes(view)?,
+            // An import keeps the tokenizers of the export.
+            Self::Import(import) if import.manifest.is_some() => {
+                match serde_json::from_str(&import.lines) {
+                    Ok(flower_api::export::Line::Bundle(bundle)) => bundle.manifest.feature_level(),
+                    _ => FeatureLevel::BASE,
+                }
+            }
+            _ => FeatureLevel::BASE,
+        };
+        Ok(self.feature_level().max(for_indexes))
+    }
+
     /// Whether its timestamp is the wall clock, even if that is below the previous one.
     pub(super) fn resets_clock(&self) -> bool {
         matches!(self, Self::Partitions(command) if **command == crate::partition::Command::ResetClock)

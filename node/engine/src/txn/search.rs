@@ -3,6 +3,7 @@
 //! One word of the search, the driver, supplies the candidates: its entries, best first, in blocks
 //! of [`BLOCK`]. Each block is ranked by the scores of all words. The ranking is therefore exact
 //! if any word is in at most that many rows, and a common word costs no more than one block.
+//! The driver is the rarest word, unless all are common and often occur together.
 
 mod position;
 
@@ -28,7 +29,7 @@ use crate::{
         index::StoredIndex,
         range::{self, KeyRange},
         record::{self, Row},
-        text::{self, Word},
+        text::{self, Tokenizer, Word},
         types,
     },
     problem,
@@ -38,6 +39,12 @@ use position::{Position, Rank};
 const BLOCK: u64 = 1_000;
 /// A page ends early, with a cursor, after the block that takes it past this many rows read.
 const PAGE_READS: u64 = 4_000;
+/// The candidates that are tried when all words are common, and how many of them must match for
+/// their word to be the driver.
+const SAMPLE: u64 = 64;
+const SAMPLE_MATCHES: usize = 16;
+/// The most entries that are read to find the rarest of several common words.
+const RACE_ENTRIES: u64 = 64 * BLOCK;
 /// Entries that count as one row read.
 const ENTRIES_PER_ROW: u64 = 16;
 const MAX_WORDS: usize = 32;
@@ -84,6 +91,12 @@ impl Posting {
 /// The scores of one word by row id, if all of its entries were read.
 type Scores = Option<HashMap<String, u32>>;
 
+/// The scores from all entries of a word. A row's first entry counts.
+fn scores_of(postings: &[Posting]) -> Scores {
+    let scores = postings.iter().rev();
+    Some(scores.map(|one| (one.id().to_owned(), one.score)).collect())
+}
+
 impl<'a> Query<'a> {
     fn new(deployment: &'a Deployment, request: &Request<'a>) -> Result<Self> {
         let wrong =
@@ -107,7 +120,9 @@ impl<'a> Query<'a> {
             let value = conditions.remove(field).ok_or_else(missing)?;
             range::push_checked(&mut scope, field, ty, &value).map_err(wrong)?;
         }
-        let words = (request.text.len() <= MAX_TEXT_BYTES).then(|| text::words(request.text));
+        let tokenizer = index.tokenizer().unwrap_or(Tokenizer::V1);
+        let words =
+            (request.text.len() <= MAX_TEXT_BYTES).then(|| text::words(tokenizer, request.text));
         let Some(words) = words.filter(|words| words.len() <= MAX_WORDS) else {
             let why = format!("a search has at most {MAX_WORDS} words and {MAX_TEXT_BYTES} bytes");
             return Err(CallError::Refused(problem::invalid_args(why)).into());
@@ -204,8 +219,13 @@ impl Transaction {
     ) -> Result<Option<Position>> {
         let from = Position::decode(request.cursor, query)?;
         let until = Position::decode(request.end, query)?;
-        let read_limit = self.cost.rows_read + PAGE_READS;
-        let scores = self.probe(query)?;
+        let mut read_limit = self.cost.rows_read + PAGE_READS;
+        let mut scores = self.probe(query)?;
+        let is_first = from.is_none() && until.is_none();
+        if is_first && self.is_sparse(query, &scores)? {
+            scores = self.race(query)?;
+            read_limit = self.cost.rows_read + PAGE_READS;
+        }
         let chosen = until.as_ref().map(|until| until.driver);
         let mut at = from.unwrap_or_else(|| {
             Position::block(
@@ -284,11 +304,48 @@ impl Transaction {
             let postings = self.postings(query, word, &query.range(word, &[], &[]), most)?;
             if (postings.len() as u64) < most {
                 most = most.min(ENTRIES_PER_ROW * postings.len() as u64);
-                let scores = postings
-                    .iter()
-                    .rev()
-                    .map(|one| (one.id().to_owned(), one.score));
-                all[word] = Some(scores.collect());
+                all[word] = scores_of(&postings);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Whether all words are common, and the one that would be the driver yields few results.
+    fn is_sparse(&mut self, query: &Query, scores: &[Scores]) -> Result<bool> {
+        if scores.len() < 2 || scores.iter().any(Option::is_some) {
+            return Ok(false);
+        }
+        let word = driver(&query.words, scores);
+        let mut matches = 0;
+        for posting in self.postings(query, word, &query.range(word, &[], &[]), SAMPLE)? {
+            matches += usize::from(self.verify(query, word, &posting)?.is_some());
+            if matches == SAMPLE_MATCHES {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Reads a block of every word in turn, until one of them ends. It takes at most an eighth of
+    /// the call's rows, and about a quarter of its bytes.
+    fn race(&mut self, query: &Query) -> Result<Vec<Scores>> {
+        let words = query.words.len();
+        let entries = RACE_ENTRIES.min(self.limits.rows_read / 8 * ENTRIES_PER_ROW);
+        let byte_limit = self.cost.bytes_read + self.limits.bytes_read / 4;
+        let mut read: Vec<Vec<Posting>> = (0..words).map(|_| Vec::new()).collect();
+        let mut all = vec![None; words];
+        for _ in 0..entries / BLOCK / words as u64 {
+            for (word, postings) in read.iter_mut().enumerate() {
+                let start = postings.last().map_or(&[][..], |last| &last.key);
+                let block = self.postings(query, word, &query.range(word, start, &[]), BLOCK)?;
+                let has_ended = (block.len() as u64) < BLOCK;
+                postings.extend(block);
+                if has_ended {
+                    all[word] = scores_of(postings);
+                }
+            }
+            if all.iter().any(Option::is_some) || self.cost.bytes_read > byte_limit {
+                break;
             }
         }
         Ok(all)

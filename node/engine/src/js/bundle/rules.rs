@@ -9,7 +9,7 @@ use flower_api::{
 };
 
 use super::{cut, is_name, items_of};
-use crate::{data::text, txn::references};
+use crate::{data::text::Tokenizer, txn::references};
 
 /// `at` names the index.
 pub(super) fn check_search(at: &str, index: &Index, table: &Table, problems: &mut Vec<String>) {
@@ -34,7 +34,7 @@ pub(super) fn check_search(at: &str, index: &Index, table: &Table, problems: &mu
             "{at} cannot be on a list; a search can still filter by it"
         ));
     }
-    if search.version != text::VERSION {
+    if !(1..=Tokenizer::V2 as u32).contains(&search.version) {
         problems.push(format!(
             "{at} needs a tokenizer that this version of Flower lacks"
         ));

@@ -20,7 +20,7 @@ pub(super) fn gate(
     work: &Command,
     prepared: Prepared,
 ) -> Result<Prepared, ViewError> {
-    let level = work.feature_level();
+    let level = work.feature_level_in(view)?;
     let only_enables = match work {
         Command::Partitions(command) => {
             matches!(**command, EnableTenantOperations | EnableWorkflows)
@@ -32,9 +32,10 @@ pub(super) fn gate(
         return Ok(prepared);
     }
     let detail = format!("{level} is not enabled yet; retry the request");
-    Ok(refuse(
-        Problem::new(503, code::UPGRADE_REQUIRED, "Upgrade required", detail).retryable(),
-    ))
+    Ok(refuse(Problem {
+        data: Some(serde_json::json!({ "featureLevel": level.0 })),
+        ..Problem::new(503, code::UPGRADE_REQUIRED, "Upgrade required", detail).retryable()
+    }))
 }
 
 pub(super) fn enable(view: &dyn View, level: FeatureLevel) -> Result<PatchBuilder, ViewError> {
