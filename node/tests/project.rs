@@ -83,6 +83,16 @@ fn a_missing_variable_fails_only_its_readers() {
 }
 
 #[test]
+fn imported_references_are_translated() {
+    node_test("references.mjs");
+}
+
+#[test]
+fn traces_follow_the_opentelemetry_conventions() {
+    node_test("otel.mjs");
+}
+
+#[test]
 fn actions_use_npm_packages_and_web_crypto() {
     node_test("actions-packages.mjs");
 }

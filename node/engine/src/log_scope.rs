@@ -15,6 +15,7 @@ pub struct LogScope(Option<Arc<Request<dyn Fn() -> Span + Send + Sync>>>);
 struct Request<F: ?Sized> {
     id: Option<Arc<str>>,
     trace: Option<TraceContext>,
+    trace_state: Option<Arc<str>>,
     span: F,
 }
 
@@ -33,6 +34,7 @@ impl LogScope {
         Self(Some(Arc::new(Request {
             id: None,
             trace: None,
+            trace_state: None,
             span,
         })))
     }
@@ -43,9 +45,20 @@ impl LogScope {
         trace: Option<TraceContext>,
         span: impl Fn() -> Span + Send + Sync + 'static,
     ) -> Self {
+        Self::of_traced_request(id, trace, None, span)
+    }
+
+    /// Like [`Self::of_request`], with the W3C `tracestate` that came with the trace.
+    pub fn of_traced_request(
+        id: Arc<str>,
+        trace: Option<TraceContext>,
+        trace_state: Option<Arc<str>>,
+        span: impl Fn() -> Span + Send + Sync + 'static,
+    ) -> Self {
         Self(Some(Arc::new(Request {
             id: Some(id),
             trace,
+            trace_state,
             span,
         })))
     }
@@ -58,6 +71,11 @@ impl LogScope {
     /// The request's span, if it is traced.
     pub fn trace(&self) -> Option<TraceContext> {
         self.0.as_ref()?.trace
+    }
+
+    /// The `tracestate` of the request's trace.
+    pub fn trace_state(&self) -> Option<&Arc<str>> {
+        self.0.as_ref()?.trace_state.as_ref()
     }
 
     /// The scope of this thread.

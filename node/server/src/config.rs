@@ -18,6 +18,7 @@ mod given;
 mod options;
 mod serve;
 mod table;
+pub(crate) mod traces;
 mod users;
 mod value;
 

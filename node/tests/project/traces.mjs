@@ -117,9 +117,9 @@ test("spans reach an OTLP receiver", async (t) => {
     await traced(await call(outsider, "http/hook"), ["endpoint hook", ...nested(MUTATION)]);
   });
 
-  await t.test("a failure marks its span, and the log names the trace", async () => {
+  await t.test("a fault is no error of the server, and the log names the trace", async () => {
     const trace = await call(outsider, "m/refuse", { status: 409 });
-    await eventually(() => assert.ok(spans().some((span) => span.trace === trace && span.status === "Error" && span.message === "fault:sold-out")));
+    await eventually(() => assert.ok(spans().some((span) => span.trace === trace && span.status === "Unset" && span.attributes["http.response.status_code"] === 409)));
     assert.equal((await dev.json("logs --no-follow --function refuse")).traceId, trace);
   });
 

@@ -280,8 +280,9 @@ impl<'a> Sender<'a> {
             for (name, value) in headers.iter().copied().chain(id) {
                 request = request.header(name, value);
             }
-            if let Some(trace) = scope.and_then(LogScope::trace) {
-                request = request.header(otlp::TRACEPARENT, otlp::traceparent(trace));
+            let state = scope.and_then(LogScope::trace_state);
+            for (name, value) in otlp::headers(scope.and_then(LogScope::trace), state) {
+                request = request.header(name, value);
             }
             let request = request.body(Body::from(body.clone().unwrap_or_default()));
             match self

@@ -329,18 +329,22 @@ pub(super) async fn fetch(context: &Context, request: Request) -> Outcome {
         .apply(url.host_str().unwrap_or_default())
         .into_owned();
     let tracer = group.workers.observer().tracer();
-    let span = tracer.zip(context.call.scope.trace());
-    let span = span.map(|(tracer, parent)| tracer.child(parent, format!("fetch {host}")));
-    let traceparent = span.as_ref().map(|span| otlp::traceparent(span.context));
-    let result = exchange(context, request, url, traceparent).await;
-    if let Some((tracer, mut span)) = tracer.zip(span) {
+    let scope = &context.call.scope;
+    let mut span = tracer.and_then(|tracer| tracer.within(scope, format!("fetch {host}")));
+    if let Some(span) = &mut span {
         span.kind = SpanKind::Client;
+        span.set_method(&request.method);
         span.attributes
             .push(("server.address", host.clone().into()));
+        let port = url.port_or_known_default();
+        span.attributes
+            .extend(port.map(|port| ("server.port", port.into())));
+    }
+    let trace = otlp::headers(span.as_ref().map(|span| span.context), scope.trace_state());
+    let result = exchange(context, request, url, trace.collect()).await;
+    if let Some((tracer, mut span)) = tracer.zip(span) {
         match &result {
-            Ok(response) => span
-                .attributes
-                .push(("http.response.status_code", response["status"].clone())),
+            Ok(response) => span.set_status(response["status"].as_u64().unwrap_or_default() as u16),
             Err(_) => span.error = Some("fetch-failed".into()),
         }
         tracer.finish(span, group.now());
@@ -352,7 +356,7 @@ async fn exchange(
     context: &Context,
     wanted: Request,
     url: Url,
-    traceparent: Option<HeaderValue>,
+    trace: HeaderMap,
 ) -> Result<Value, String> {
     let fetcher = &context.actions.fetcher;
     let integrity = Integrity::parse(&wanted.integrity)?;
@@ -362,11 +366,8 @@ async fn exchange(
         headers: from_wire(wanted.headers).ok_or("a header is invalid")?,
         body: wanted.body.map(WireBody::into_bytes).unwrap_or_default(),
     };
-    if let Some(traceparent) = traceparent {
-        request
-            .headers
-            .entry(otlp::TRACEPARENT)
-            .or_insert(traceparent);
+    if !request.headers.contains_key(otlp::TRACEPARENT) {
+        request.headers.extend(trace);
     }
     if request.body.len() > fetcher.body_bytes {
         return Err(fetcher.too_large("the request body"));

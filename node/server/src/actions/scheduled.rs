@@ -186,7 +186,7 @@ impl Actions {
     ) {
         let group = &self.node.group;
         let tracer = group.workers.observer().tracer();
-        let span = tracer.and_then(|tracer| tracer.request(None, true));
+        let span = tracer.and_then(|tracer| tracer.request(&http::HeaderMap::new(), true));
         let id = Arc::<str>::from(format!("{}.{}", message.id, message.attempt));
         let (logged, tenant) = (id.clone(), partition.clone());
         let scope = LogScope::of_request(

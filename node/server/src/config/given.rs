@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use clap::parser::ValueSource;
 
-use super::SETTINGS;
+use super::{SETTINGS, traces};
 
-/// Raw values by flag name, with their sources.
+/// Raw values with their sources, by the name of a flag or of a standard variable.
 #[derive(Debug, Clone, Default)]
 pub struct Given(pub(super) BTreeMap<&'static str, (String, Source)>);
 
@@ -40,12 +40,14 @@ impl Given {
     /// Fills unset settings from the environment. An empty variable counts as unset.
     #[must_use]
     pub fn or_environment(mut self, environment: &[(String, String)]) -> Self {
-        for setting in SETTINGS {
-            let variable = setting.variable();
+        let own = SETTINGS
+            .iter()
+            .map(|setting| (setting.flag, setting.variable()));
+        for (key, variable) in own.chain(traces::VARIABLES.map(|name| (name, name.to_owned()))) {
             let found = environment.iter().find(|(name, _)| *name == variable);
             if let Some((_, value)) = found.filter(|(_, value)| !value.is_empty()) {
                 let value = || (value.clone(), Source::Environment);
-                self.0.entry(setting.flag).or_insert_with(value);
+                self.0.entry(key).or_insert_with(value);
             }
         }
         self

@@ -9,7 +9,7 @@ use flower_api::{
 };
 use reqwest::Url;
 
-use super::{Given, value::Reader};
+use super::{Given, traces::TraceOptions, value::Reader};
 
 /// The options of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,8 +47,7 @@ pub struct AppOptions {
     pub(crate) egress_ca: Option<PathBuf>,
     pub(crate) actions: usize,
     pub(crate) body_bytes: usize,
-    pub(crate) otlp: Option<Url>,
-    pub(crate) trace_percent: u64,
+    pub(crate) traces: TraceOptions,
 }
 
 impl AppOptions {
@@ -59,21 +58,6 @@ impl AppOptions {
             .unwrap_or_default();
         let egress = egress.denying(&read.text("egress-deny").unwrap_or_default());
         let egress = egress.map_err(|why| read.wrong(format!("FLOWER_EGRESS_DENY: {why}")));
-        let otlp = read.text("otlp-endpoint").and_then(|text| {
-            let url = Url::parse(&format!(
-                "{}/v1/traces",
-                text.trim_end_matches("/v1/traces").trim_end_matches('/')
-            ));
-            let url = url
-                .ok()
-                .filter(|url| matches!(url.scheme(), "http" | "https"));
-            if url.is_none() {
-                read.wrong(
-                    "FLOWER_OTLP_ENDPOINT is not a URL such as http://collector:4318".into(),
-                );
-            }
-            url
-        });
         Self {
             fetch_mock: None,
             variables: read.text("app-env").map(PathBuf::from),
@@ -81,8 +65,7 @@ impl AppOptions {
             egress_ca: read.text("egress-ca-file").map(PathBuf::from),
             actions: read.number("limit-actions", 2..=100_000) as usize,
             body_bytes: read.bytes("limit-action-body", KIB..=32 * MIB) as usize,
-            otlp,
-            trace_percent: read.number("trace-percent", 0..=100),
+            traces: TraceOptions::read(read),
         }
     }
 }

@@ -601,7 +601,7 @@ pub const SETTINGS: &[Setting] = &[
         "otlp-endpoint",
         "URL",
         "",
-        "OTLP/HTTP receiver for traces, such as http://collector:4318; without it, nothing is traced",
+        "OTLP/HTTP receiver for traces, such as http://collector:4318; it overrides OTEL_EXPORTER_OTLP_ENDPOINT",
     ),
     setting(
         "trace-percent",

@@ -35,6 +35,11 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// The value given for a flag or a standard variable, without any default.
+    pub(super) fn given(&self, name: &str) -> Option<&'a str> {
+        self.given.0.get(name).map(|(value, _)| value.as_str())
+    }
+
     /// The value given, else the default; `None` when there is neither.
     pub(super) fn text(&self, flag: &str) -> Option<String> {
         let given = self.given.0.get(flag).map(|(value, _)| value.clone());

@@ -292,7 +292,8 @@ impl Call {
     /// Gives the application's log lines this request's id and path.
     pub(super) fn log_scope(&self) -> LogScope {
         let (id, parts) = (self.id.clone(), self.parts.clone());
-        LogScope::of_request(id.clone(), self.trace, move || span(&id, &parts.uri))
+        let state = self.trace.and_then(|_| otlp::state(&parts.headers));
+        LogScope::of_traced_request(id.clone(), self.trace, state, move || span(&id, &parts.uri))
     }
 
     pub(super) fn origin(&self) -> Origin {

@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     actions::fetch::{self, WireBody},
-    net::otlp::TRACEPARENT,
+    net::otlp::{self, Span},
 };
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
@@ -43,10 +43,12 @@ pub(super) async fn serve(front: Front, mut request: Request, peer: IpAddr) -> R
     request.extensions_mut().insert(peer);
     let (parts, body) = request.into_parts();
     let id = front.request_id(&parts);
-    let mut response = match call(&front, &parts, body, &id).await {
-        Ok(response) => response,
-        Err(problem) => respond(*problem, &id),
-    };
+    let mut span = None;
+    let answer = call(&front, &parts, body, &id, &mut span).await;
+    if let Some(span) = span {
+        front.finish_span(span, &answer);
+    }
+    let mut response = answer.unwrap_or_else(|problem| respond(*problem, &id));
     if parts.method == Method::HEAD {
         strip_body(&mut response);
     }
@@ -74,7 +76,13 @@ fn strip_body(response: &mut Response) {
     }
 }
 
-async fn call(front: &Front, parts: &Parts, body: Body, id: &str) -> Result<Response> {
+async fn call(
+    front: &Front,
+    parts: &Parts,
+    body: Body,
+    id: &str,
+    span: &mut Option<Span>,
+) -> Result<Response> {
     let (partition, name) = route(parts.uri.path()).unwrap_or_default();
     // The same for a missing partition, so that nobody can list the tenants with any name.
     let unknown = || {
@@ -90,6 +98,7 @@ async fn call(front: &Front, parts: &Parts, body: Body, id: &str) -> Result<Resp
         .and(crate::partition::parse(partition))
         .map_err(|_| unknown())?;
     front.admit_anonymous(parts)?;
+    *span = front.start_endpoint_span(parts, partition, name, id);
     let bound = Bound {
         what: "the request body",
         bytes: front.node()?.group.options.app.body_bytes as u64,
@@ -113,11 +122,11 @@ async fn call(front: &Front, parts: &Parts, body: Body, id: &str) -> Result<Resp
         .map_err(|_| unknown())?;
     drop((bytes, permit, envelope));
     front.sign_as_action(request.headers_mut());
-    let traceparent = parts
-        .headers
-        .get(TRACEPARENT)
-        .map(|value| (TRACEPARENT, value.clone()));
-    request.headers_mut().extend(traceparent);
+    if let Some(span) = span {
+        request
+            .headers_mut()
+            .extend(otlp::headers(Some(span.context), span.state.as_ref()));
+    }
     let (head, body) = actions::action(State(front.clone()), request)
         .await
         .into_parts();

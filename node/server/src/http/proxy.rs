@@ -37,7 +37,7 @@ pub(super) const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxie
 const VIA_FOLLOWER: HeaderName = HeaderName::from_static("flower-via-follower");
 
 /// The request headers that are passed on.
-const REQUEST_HEADERS: [HeaderName; 8] = [
+const REQUEST_HEADERS: [HeaderName; 9] = [
     standard::AUTHORIZATION,
     standard::CONTENT_TYPE,
     standard::IF_NONE_MATCH,
@@ -46,6 +46,7 @@ const REQUEST_HEADERS: [HeaderName; 8] = [
     names::KEY_MINTED,
     names::READ,
     otlp::TRACEPARENT,
+    otlp::TRACESTATE,
 ];
 
 const PAUSE: Duration = Duration::from_millis(10);

@@ -1,14 +1,18 @@
 //! The span of a client's call on this node.
 
-use flower_api::access::Caller;
+use std::sync::Arc;
+
+use axum::response::Response;
+use flower_api::{access::Caller, wire::Problem};
+use http::{Method, request::Parts};
 
 use super::{
     Front,
-    calls::{Call, HandlerResult, kind_of_call},
+    calls::{Call, kind_of_call},
     names,
     proxy::PROXIED_BY,
 };
-use crate::net::otlp::{Span, SpanKind, TRACEPARENT};
+use crate::net::otlp::{self, Span, SpanKind, TRACESTATE};
 
 impl Call {
     /// Starts the span if the call is sampled. A call that Flower itself has sent is sampled only
@@ -16,37 +20,79 @@ impl Call {
     pub(super) fn start_span(&mut self) -> Option<Box<Span>> {
         let (tracer, headers) = (self.front.0.tracer.get()?, &self.parts.headers);
         let by_action = self.identity.caller() == Caller::Action;
-        let (kind, from_client) = match kind_of_call(self.parts.uri.path())? {
-            "q" => ("query", !by_action),
-            "m" => ("mutation", !by_action),
-            "a" => (if by_action { "endpoint" } else { "action" }, true),
-            _ => return None,
-        };
         let passed_on =
             headers.contains_key(PROXIED_BY) || headers.contains_key(names::FORWARDED_BY);
-        let mut span = tracer.request(headers.get(TRACEPARENT), from_client && !passed_on)?;
-        (span.name, span.kind) = (
-            format!("{kind} {}", self.function().ok()?),
-            SpanKind::Server,
+        let kind = match kind_of_call(self.parts.uri.path())? {
+            "q" => "query",
+            "m" => "mutation",
+            "a" if !by_action => "action",
+            "a" if passed_on => "endpoint",
+            // This node has started the span of the endpoint's own request.
+            "a" => {
+                self.trace = otlp::parent(headers).map(|(context, _)| context);
+                return None;
+            }
+            _ => return None,
+        };
+        let mut span = tracer.request(headers, !by_action && !passed_on)?;
+        let name = format!("{kind} {}", self.function().ok()?);
+        describe(
+            &mut span,
+            name,
+            self.partition.name(),
+            &self.id,
+            &self.parts.method,
         );
-        span.attributes = vec![
-            ("flower.partition", self.partition.name().into()),
-            ("flower.request_id", (*self.id).into()),
-        ];
+        if span.state.is_none() && self.parts.headers.contains_key(TRACESTATE) {
+            Arc::make_mut(&mut self.parts).headers.remove(TRACESTATE);
+        }
         self.trace = Some(span.context);
         Some(Box::new(span))
     }
 }
 
+fn describe(span: &mut Span, name: String, partition: &str, request_id: &str, method: &Method) {
+    span.name = name;
+    span.kind = SpanKind::Server;
+    span.attributes = vec![
+        ("flower.partition", partition.into()),
+        ("flower.request_id", request_id.into()),
+    ];
+    span.set_method(method.as_str());
+}
+
 impl Front {
-    pub(super) fn finish_span(&self, mut span: Span, answer: &HandlerResult) {
-        span.error = match answer {
-            Err(problem) => Some(problem.code.clone()),
-            Ok(response) if response.status().as_u16() >= 400 => {
-                Some(format!("status-{}", response.status().as_u16()))
+    /// Starts the span of a request to an endpoint, if it is sampled.
+    pub(super) fn start_endpoint_span(
+        &self,
+        parts: &Parts,
+        partition: &str,
+        name: &str,
+        request_id: &str,
+    ) -> Option<Span> {
+        let mut span = self.0.tracer.get()?.request(&parts.headers, true)?;
+        describe(
+            &mut span,
+            format!("endpoint {name}"),
+            partition,
+            request_id,
+            &parts.method,
+        );
+        let route = format!("/v1/p/{{partition}}/http/{name}");
+        span.attributes.push(("http.route", route.into()));
+        Some(span)
+    }
+
+    pub(super) fn finish_span(&self, mut span: Span, answer: &Result<Response, Box<Problem>>) {
+        match answer {
+            Ok(response) => span.set_status(response.status().as_u16()),
+            Err(problem) => {
+                span.set_status(problem.status);
+                span.error = span.error.take().map(|_| problem.code.clone());
+                span.attributes
+                    .push(("flower.error_code", problem.code.as_str().into()));
             }
-            Ok(_) => None,
-        };
+        }
         if let Some(tracer) = self.0.tracer.get() {
             tracer.finish(span, self.0.env.clock.mono());
         }

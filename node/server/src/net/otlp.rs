@@ -1,22 +1,25 @@
-//! Distributed traces: W3C `traceparent` headers, sampling, and export as OTLP over HTTP with JSON.
+//! Distributed traces: the W3C headers, sampling and spans.
 
-use std::{sync::Arc, time::Duration};
+mod export;
 
-use flower_engine::TraceContext;
-use http::{HeaderName, HeaderValue};
+use std::sync::Arc;
+
+use flower_engine::{LogScope, TraceContext};
+use http::{HeaderMap, HeaderName, HeaderValue};
 use parking_lot::Mutex;
 use rand::{Rng, rngs::StdRng};
-use reqwest::Url;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
-    config::AppOptions,
-    env::{Env, Mono, tls::files::install_provider},
+    config::{AppOptions, traces::Sampler},
+    env::{Env, Mono},
 };
+use export::Exporter;
 
 pub(crate) const TRACEPARENT: HeaderName = HeaderName::from_static("traceparent");
-const EXPORT_EVERY: Duration = Duration::from_millis(500);
-const EXPORT_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const TRACESTATE: HeaderName = HeaderName::from_static("tracestate");
+/// The entries of a `tracestate` beyond this size are dropped.
+const STATE_BYTES: usize = 512;
 /// Spans that wait for export. Further ones are dropped.
 const MAX_SPANS: usize = 2_048;
 
@@ -43,8 +46,43 @@ fn parse(header: &[u8]) -> Option<(TraceContext, bool)> {
     valid.then_some((TraceContext { trace, span }, flags & 1 == 1))
 }
 
+/// The headers that make a request part of a span, if there is one.
+pub(crate) fn headers(
+    context: Option<TraceContext>,
+    state: Option<&Arc<str>>,
+) -> impl Iterator<Item = (HeaderName, HeaderValue)> + use<> {
+    let state = context
+        .and(state)
+        .and_then(|state| HeaderValue::from_str(state).ok());
+    let parent = context.map(|context| (TRACEPARENT, traceparent(context)));
+    parent
+        .into_iter()
+        .chain(state.map(|state| (TRACESTATE, state)))
+}
+
+/// The span that a request names as its parent, and whether it is sampled.
+pub(crate) fn parent(headers: &HeaderMap) -> Option<(TraceContext, bool)> {
+    parse(headers.get(TRACEPARENT)?.as_bytes())
+}
+
+/// The `tracestate` of a request. It counts only beside a valid `traceparent`.
+pub(crate) fn state(headers: &HeaderMap) -> Option<Arc<str>> {
+    parent(headers)?;
+    let values = headers
+        .get_all(TRACESTATE)
+        .iter()
+        .filter_map(|value| value.to_str().ok());
+    let mut state = String::new();
+    for entry in values.flat_map(|value| value.split(',')).map(str::trim) {
+        if entry.contains('=') && state.len() + entry.len() <= STATE_BYTES {
+            state.extend([entry, ","]);
+        }
+    }
+    state.strip_suffix(',').map(Arc::from)
+}
+
 /// The role of a span, with its number in OTLP.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SpanKind {
     Internal = 1,
     Server = 2,
@@ -54,6 +92,7 @@ pub(crate) enum SpanKind {
 /// A span that has started.
 pub(crate) struct Span {
     pub context: TraceContext,
+    pub state: Option<Arc<str>>,
     parent: Option<[u8; 8]>,
     pub name: String,
     pub kind: SpanKind,
@@ -63,9 +102,36 @@ pub(crate) struct Span {
     pub error: Option<String>,
 }
 
+impl Span {
+    /// Records an HTTP method. Unknown ones share a value, because anyone can make them up.
+    pub fn set_method(&mut self, method: &str) {
+        const KNOWN: [&str; 9] = [
+            "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE",
+        ];
+        let method = if KNOWN.contains(&method) {
+            method
+        } else {
+            "_OTHER"
+        };
+        self.attributes.push(("http.request.method", method.into()));
+    }
+
+    /// Records an HTTP status. A 4xx is an error for a client, but not for a server.
+    pub fn set_status(&mut self, status: u16) {
+        self.attributes
+            .push(("http.response.status_code", status.into()));
+        let first_error = if self.kind == SpanKind::Client {
+            400
+        } else {
+            500
+        };
+        self.error = (status >= first_error).then(|| status.to_string());
+    }
+}
+
 pub(crate) struct Tracer {
     env: Env,
-    percent: u64,
+    sampler: Sampler,
     ids: Mutex<StdRng>,
     finished: Mutex<Vec<(Span, Mono)>>,
 }
@@ -73,49 +139,74 @@ pub(crate) struct Tracer {
 impl Tracer {
     /// Starts exporting; `None` if no receiver is configured. `node` is the node's name.
     pub fn start(env: &Env, options: &AppOptions, node: &str) -> Option<Arc<Self>> {
-        let (url, node) = (options.otlp.clone()?, node.to_owned());
+        let options = &options.traces;
+        for warning in &options.warnings {
+            warn!("{warning}");
+        }
+        let mut exporter = Exporter::new(env, options, node)?;
         let tracer = Arc::new(Self {
             env: env.clone(),
-            percent: options.trace_percent,
+            sampler: options.sampler,
             ids: Mutex::new(env.seeds.child("trace ids").rng()),
             finished: Mutex::default(),
         });
-        let exporter = tracer.clone();
+        let source = tracer.clone();
         env.tasks.spawn_brief("traces", async move {
             tokio::select! {
-                () = exporter.env.tasks.stopping() => {}
-                () = exporter.export(&url, &node) => {}
+                () = source.env.tasks.stopping() => {}
+                () = exporter.run(&source.finished) => {}
             }
         });
         Some(tracer)
     }
 
-    /// The span of a request, if it is sampled. Without a valid header, only a `root` may be.
-    pub fn request(&self, header: Option<&HeaderValue>, root: bool) -> Option<Span> {
-        match header.and_then(|header| parse(header.as_bytes())) {
-            Some((parent, sampled)) => sampled.then(|| self.child(parent, "")),
-            None => {
-                let mut ids = self.ids.lock();
-                (root && ids.random_range(0..100) < self.percent).then_some(())?;
-                let trace = TraceContext {
-                    trace: ids.random(),
-                    span: [0; 8],
-                };
-                drop(ids);
-                Some(Span {
-                    parent: None,
-                    ..self.child(trace, "")
-                })
-            }
-        }
+    /// Depends only on the id, so that all nodes agree.
+    fn samples(&self, trace: [u8; 16]) -> bool {
+        u128::from_be_bytes(trace) % u128::from(Sampler::ALL) < u128::from(self.sampler.share)
     }
 
-    pub fn child(&self, parent: TraceContext, name: impl Into<String>) -> Span {
+    /// The span of a request, if it is sampled. Without a valid header, only a `root` may be.
+    pub fn request(&self, headers: &HeaderMap, root: bool) -> Option<Span> {
+        let Some((parent, flagged)) = parent(headers) else {
+            let trace = root.then(|| self.ids.lock().random::<[u8; 16]>())?;
+            return self.samples(trace).then(|| Span {
+                parent: None,
+                ..self.child(
+                    TraceContext {
+                        trace,
+                        span: [0; 8],
+                    },
+                    "",
+                )
+            });
+        };
+        let sampled = if self.sampler.follows_parent {
+            flagged
+        } else {
+            self.samples(parent.trace)
+        };
+        sampled.then(|| Span {
+            state: state(headers),
+            ..self.child(parent, "")
+        })
+    }
+
+    /// A span within that of a request, if the request is traced.
+    pub fn within(&self, scope: &LogScope, name: impl Into<String>) -> Option<Span> {
+        let span = self.child(scope.trace()?, name);
+        Some(Span {
+            state: scope.trace_state().cloned(),
+            ..span
+        })
+    }
+
+    fn child(&self, parent: TraceContext, name: impl Into<String>) -> Span {
         Span {
             context: TraceContext {
                 span: self.ids.lock().random(),
                 ..parent
             },
+            state: None,
             parent: Some(parent.span),
             name: name.into(),
             kind: SpanKind::Internal,
@@ -130,87 +221,6 @@ impl Tracer {
         if finished.len() < MAX_SPANS {
             finished.push((span, end));
         }
-    }
-
-    async fn export(&self, url: &Url, node: &str) {
-        let (mut client, mut failing) = (None, false);
-        loop {
-            self.env.tick(EXPORT_EVERY).await;
-            let spans = std::mem::take(&mut *self.finished.lock());
-            if spans.is_empty() {
-                continue;
-            }
-            let sent = send(&mut client, url, self.encode(spans, node)).await;
-            if let (Err(why), false) = (&sent, failing) {
-                warn!(%why, setting = "FLOWER_OTLP_ENDPOINT", "cannot export traces; dropping them until the receiver responds");
-            }
-            failing = sent.is_err();
-        }
-    }
-
-    fn encode(&self, spans: Vec<(Span, Mono)>, node: &str) -> String {
-        let clock = &self.env.clock;
-        let origin = Duration::from_millis(clock.wall_ms()).saturating_sub(clock.mono().0);
-        let time = |at: Mono| (origin + at.0).as_nanos().to_string();
-        let encode = |(span, end): (Span, Mono)| {
-            json!({
-                "traceId": hex::encode(span.context.trace),
-                "spanId": hex::encode(span.context.span),
-                "parentSpanId": span.parent.map(hex::encode).unwrap_or_default(),
-                "name": span.name,
-                "kind": span.kind as u8,
-                "startTimeUnixNano": time(span.start),
-                "endTimeUnixNano": time(end),
-                "attributes": attributes(span.attributes),
-                "status": span.error.map_or(json!({}), |code| json!({ "code": 2, "message": code })),
-            })
-        };
-        let resource = attributes(vec![
-            ("service.name", "flower".into()),
-            ("service.version", env!("CARGO_PKG_VERSION").into()),
-            ("service.instance.id", node.into()),
-        ]);
-        let scope = json!({ "scope": { "name": "flower" }, "spans": Vec::from_iter(spans.into_iter().map(encode)) });
-        json!({ "resourceSpans": [{ "resource": { "attributes": resource }, "scopeSpans": [scope] }] }).to_string()
-    }
-}
-
-fn attributes(all: Vec<(&'static str, Value)>) -> Vec<Value> {
-    let attribute = |(key, value): (&str, Value)| match value {
-        Value::Number(number) => json!({ "key": key, "value": { "intValue": number.to_string() } }),
-        text => json!({ "key": key, "value": { "stringValue": text } }),
-    };
-    all.into_iter().map(attribute).collect()
-}
-
-async fn send(
-    client: &mut Option<reqwest::Client>,
-    url: &Url,
-    body: String,
-) -> reqwest::Result<()> {
-    let client = match client {
-        Some(client) => client,
-        None => client.insert(client_for(url).timeout(EXPORT_TIMEOUT).build()?),
-    };
-    let request = client
-        .post(url.clone())
-        .header("content-type", "application/json")
-        .body(body);
-    let response = request
-        .send()
-        .await
-        .and_then(reqwest::Response::error_for_status);
-    response.map(drop).map_err(reqwest::Error::without_url)
-}
-
-/// A client for URLs with this scheme that connects directly.
-pub(crate) fn client_for(url: &Url) -> reqwest::ClientBuilder {
-    install_provider();
-    let builder = reqwest::Client::builder().user_agent("flower").no_proxy();
-    match url.scheme() {
-        // Loading the system's CAs fails in an image that has none.
-        "http" => builder.tls_certs_only([]),
-        _ => builder,
     }
 }
 

@@ -181,8 +181,9 @@ impl Observer {
         (start, end): (Mono, Mono),
         rows_read: Option<u64>,
     ) {
-        if let Some((parent, tracer)) = scope.trace().zip(self.tracer()) {
-            let mut span = tracer.child(parent, name);
+        if let Some(tracer) = self.tracer()
+            && let Some(mut span) = tracer.within(scope, name)
+        {
             span.start = start;
             span.attributes
                 .extend(rows_read.map(|rows| ("flower.rows_read", rows.into())));

@@ -391,8 +391,9 @@ fn onward(
     if let Some(authorization) = &origin.authorization {
         request = request.header(http::header::AUTHORIZATION, authorization);
     }
-    if let Some(trace) = LogScope::current().trace() {
-        request = request.header(otlp::TRACEPARENT, otlp::traceparent(trace));
+    let scope = LogScope::current();
+    for (name, value) in otlp::headers(scope.trace(), scope.trace_state()) {
+        request = request.header(name, value);
     }
     request.body(Full::new(body)).unwrap_or_default()
 }
