@@ -132,6 +132,7 @@ impl Records {
                     }
                     Space::Meta => restore::spare_feature_level(key, value),
                     Space::Data => row_feature_level(key, value),
+                    Space::Deploy => layout::feature_level(value),
                     _ => FeatureLevel::BASE,
                 })
             });

@@ -219,8 +219,8 @@ fn flat_feature_level(flat: &[u8], value: &[u8]) -> FeatureLevel {
         Some(Space::Data) => row_feature_level(&flat[1..], value),
         Some(Space::Deploy) => {
             let both = catalog::decode::<(Bytes, Option<Bytes>)>(value).ok();
-            let bundle = both.and_then(|(_, bundle)| bundle);
-            bundle.map_or(FeatureLevel::BASE, |bundle| bundle_feature_level(&bundle))
+            let (own, bundle) = both.unwrap_or_default();
+            layout::feature_level(&own).max(bundle_feature_level(&bundle.unwrap_or_default()))
         }
         _ => FeatureLevel::BASE,
     }
