@@ -113,6 +113,16 @@ fn restores_keep_jobs_and_table_imports_exactly_once() {
 }
 
 #[test]
+fn restored_and_imported_partitions_catch_up_on_migrations() {
+    node_test("restored-migrations.mjs");
+}
+
+#[test]
+fn groups_reach_the_feature_level_of_what_they_receive() {
+    node_test("feature-levels.mjs");
+}
+
+#[test]
 fn deletions_follow_their_rules() {
     node_test("deleting.mjs");
 }

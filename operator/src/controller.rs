@@ -32,6 +32,7 @@ use quiet::Quiet;
 pub mod act;
 mod admission;
 mod app_rollout;
+mod app_warnings;
 pub mod apply;
 pub mod backups;
 pub mod build;

@@ -2945,7 +2945,9 @@ spec:
                 type: boolean
               withoutTimers:
                 default: []
-                description: Timers whose jobs are left out, so that they do not repeat their damage.
+                description: |-
+                  Timers and actions whose jobs are left out, and cron schedules whose missed run is, so that they
+                  do not repeat their damage.
                 items:
                   maxLength: 128
                   type: string
@@ -3032,7 +3034,9 @@ spec:
                 description: Whether the replaced data is kept. A later restore of the partition drops it.
                 type: boolean
               warnings:
-                description: Consequences that need attention, such as timers that ran again.
+                description: |-
+                  Consequences that need attention, such as overdue jobs, or a partition that cannot switch to the
+                  cluster's application.
                 items:
                   type: string
                 type: array

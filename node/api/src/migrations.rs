@@ -5,6 +5,11 @@ use serde_json::Value;
 
 /// Migrations that one bundle can declare, including its field renames.
 pub const MAX_MIGRATIONS: usize = 256;
+/// The [`Progress::until`] of a migration that a partition has yet to start. It is above all ids.
+pub const NOT_STARTED: &str = "~";
+/// `GET`: the names of the cluster's past migrations that a partition's data needs, although it runs
+/// the cluster's bundle, which does not declare them.
+pub const MISSING_PATH: &str = "/v1/admin/migrations/missing";
 /// `GET`: the [`Status`] of each of a partition's migrations, in order.
 pub const STATUS_PATH: &str = "/v1/admin/migrations";
 /// `POST`: a [`DryRun`] in a partition; the response is a [`DryRunPage`].
@@ -41,7 +46,7 @@ pub struct Progress {
     pub error: Option<String>,
 }
 
-/// A migration of a partition's active bundle.
+/// A migration of a partition's active bundle, or of the cluster's.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status {
     /// The declaration.

@@ -16,7 +16,7 @@ use crate::{
 pub use canary::{CanaryInfo, CanaryList, InspectCanaries, MAX_CANARIES, StartCanaries};
 pub use quota::{MAX_QUOTA, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage};
 pub use restore::{
-    MAX_OMITTED_TIMERS, OfRestore, PartitionRestore, RestorePartition, RestorePhase,
+    MAX_OMITTED_TIMERS, OfRestore, PartitionRestore, RestorePartition, RestorePhase, RestoreReport,
     check_restore_id,
 };
 pub use shrink::{Shrink, Shrunk};

@@ -73,7 +73,11 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     let deployed = match showing(&what, deploy_at_leader(&client, &at, path, &call)).await {
         Ok(deployed) => deployed,
         Err(error) => match begun(&error) {
-            None => return Err(error.into()),
+            None => {
+                // The bundle may be active in all but the partitions that rejected it.
+                in_error(&error).iter().for_each(warn);
+                return Err(error.into());
+            }
             Some(deployed) => {
                 warn(&deployed);
                 let ended = built(&client, &at, &deployed.hash, |b| print::complain(b)).await?;
@@ -92,7 +96,7 @@ pub(super) async fn deploy(args: DeployArgs, output: Output) -> Result<(), Failu
     }
 }
 
-/// Names the groups that could not be validated, before the rollout starts to wait for them.
+/// Prints the warnings of a deployment whose rollout may wait or fail.
 fn warn(deployed: &Deployed) {
     let warnings = deployed.changes.iter().filter(|c| c.starts_with(WARNING));
     warnings.for_each(print::complain);
@@ -130,10 +134,13 @@ async fn rolled_out(
 
 /// The pending deployment in a `building` error.
 pub(crate) fn begun(error: &AdminError) -> Option<Deployed> {
+    in_error(error).filter(|_| error.code() == Some(code::BUILDING))
+}
+
+/// The deployment that has taken place or begun despite an error.
+fn in_error(error: &AdminError) -> Option<Deployed> {
     match error {
-        AdminError::Refused(problem) if problem.code == code::BUILDING => {
-            serde_json::from_value(problem.data.clone()?).ok()
-        }
+        AdminError::Refused(problem) => serde_json::from_value(problem.data.clone()?).ok(),
         _ => None,
     }
 }

@@ -7,7 +7,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::Args;
 use flower_api::{
     admin::Endpoint,
-    migrations::{STATUS_PATH, Status},
+    migrations::{NOT_STARTED, Progress, STATUS_PATH, Status},
     transport::{AdminRequest, AdminTransport, Patience},
 };
 use flower_engine::partition::Partition;
@@ -15,8 +15,8 @@ use serde::Serialize;
 
 use super::{Failure, Output, PartitionTarget, admin_client::AdminClient, partition::each, print};
 
-/// Failures that the text output lists for each migration.
-const SHOWN_FAILURES: usize = 5;
+/// Partitions that the text output names for each migration.
+const SHOWN_PARTITIONS: usize = 5;
 
 #[derive(Debug, Args)]
 #[command(mut_arg("partition", |arg| arg.help("The partition; all by default")))]
@@ -43,6 +43,8 @@ struct Summary {
     /// An estimate, until all partitions have finished.
     total_rows: u64,
     failures: Vec<PartitionFailure>,
+    /// The partitions that have yet to switch to an application that declares it.
+    not_started: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -53,20 +55,32 @@ struct PartitionFailure {
 
 pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(), Failure> {
     let (client, at) = args.at.client()?;
-    let partitions = match args.at.chosen() {
-        Some(one) => vec![one.clone()],
-        None => each::all(&client, &at).await?,
+    let partitions = async || match args.at.chosen() {
+        Some(one) => Ok(vec![one.clone()]),
+        None => each::all(&client, &at).await,
     };
     if let Some(app) = &args.dry_run {
-        return dry_run::run((&client, &at), &partitions, app, output).await;
+        return dry_run::run((&client, &at), &partitions().await?, app, output).await;
     }
+    let root = client.clone().in_partition(Some(Partition::ROOT));
     let mut shown = String::new();
     loop {
-        let all = summarize(&client, &at, &partitions).await?;
+        // A deployment's migrations appear only once its backfill has ended.
+        let build = root.deployment(&at).await?.and_then(|active| active.build);
+        let build = build.filter(|build| build.stage.is_none());
+        let declared = statuses(&root, &at).await?;
+        let all = summarize(&client, &at, &partitions().await?, &declared).await?;
         let failed = all.iter().any(|one| !one.failures.is_empty());
         let running = all.iter().find(|one| one.finished < one.partitions);
-        let Some(running) = running.filter(|_| args.wait && !failed) else {
+        let progress = running.map(Summary::progress);
+        let progress = progress.or_else(|| build.as_ref().map(ToString::to_string));
+        let Some(progress) = progress.filter(|_| args.wait && !failed) else {
             show(&all, output)?;
+            if let Some(build) = build {
+                print::complain(format_args!(
+                    "warning: a deployment may add migrations: {build}"
+                ));
+            }
             return match failed {
                 true if output == Output::Json => Err(Failure::already_reported()),
                 true => Err(Failure::refused(
@@ -75,17 +89,6 @@ pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(
                 false => Ok(()),
             };
         };
-        let Summary {
-            name,
-            rows,
-            total_rows,
-            finished,
-            partitions,
-            ..
-        } = running;
-        let progress = format!(
-            "{name}: {rows} of about {total_rows} rows, {finished} of {partitions} partitions"
-        );
         if progress != shown {
             eprintln!("{progress}");
             shown = progress;
@@ -94,17 +97,71 @@ pub(super) async fn migrations(args: MigrationsArgs, output: Output) -> Result<(
     }
 }
 
+impl Summary {
+    fn progress(&self) -> String {
+        let Self {
+            name,
+            rows,
+            total_rows,
+            finished,
+            partitions,
+            ..
+        } = self;
+        let line = format!(
+            "{name}: {rows} of about {total_rows} rows, {finished} of {partitions} partitions"
+        );
+        match self.waiting() {
+            Some(waiting) => format!("{line}; {waiting}"),
+            None => line,
+        }
+    }
+
+    fn waiting(&self) -> Option<String> {
+        let (shown, others) = self
+            .not_started
+            .split_at(self.not_started.len().min(SHOWN_PARTITIONS));
+        let more = match others.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        (!shown.is_empty()).then(|| format!("not started in {}{more}", shown.join(", ")))
+    }
+}
+
+async fn statuses(client: &AdminClient, at: &Endpoint) -> Result<Vec<Status>, Failure> {
+    let request = AdminRequest {
+        patience: Patience::Long,
+        ..AdminRequest::get(STATUS_PATH)
+    };
+    Ok(client.exchange(at, request).await?.decoded(at)?)
+}
+
+/// `declared` are the migrations of `_`. A partition that lacks one has not started it, as when its
+/// group has yet to receive the application.
 async fn summarize(
     client: &AdminClient,
     at: &Endpoint,
     partitions: &[Partition],
+    declared: &[Status],
 ) -> Result<Vec<Summary>, Failure> {
     let read = async |client: AdminClient| -> Result<Vec<Status>, Failure> {
-        let request = AdminRequest {
-            patience: Patience::Long,
-            ..AdminRequest::get(STATUS_PATH)
-        };
-        Ok(client.exchange(at, request).await?.decoded(at)?)
+        let mut own = statuses(&client, at).await?;
+        let mut lacking = declared.to_vec();
+        lacking.retain(|one| {
+            own.iter()
+                .all(|other| other.migration.name != one.migration.name)
+        });
+        // A partition without an application has no rows.
+        if !lacking.is_empty() && client.deployment(at).await?.is_some() {
+            own.extend(lacking.into_iter().map(|status| Status {
+                progress: Progress {
+                    until: Some(NOT_STARTED.to_owned()),
+                    ..Progress::default()
+                },
+                ..status
+            }));
+        }
+        Ok(own)
     };
     let mut all = Vec::<Summary>::new();
     for (partition, statuses) in each::each(client, partitions, read).await? {
@@ -132,6 +189,9 @@ async fn summarize(
                 progress.total.max(progress.rows)
             };
             let partition = partition.to_string();
+            if progress.until.as_deref() == Some(NOT_STARTED) {
+                sum.not_started.push(partition.clone());
+            }
             sum.failures.extend(
                 progress
                     .error
@@ -168,7 +228,10 @@ fn show(all: &[Summary], output: Output) -> Result<(), Failure> {
     let head = ["MIGRATION", "TABLE", "STATE", "PARTITIONS", "ROWS"];
     print::line(print::table(&head, all.iter().map(row).collect(), 3));
     for one in all {
-        for PartitionFailure { partition, error } in one.failures.iter().take(SHOWN_FAILURES) {
+        if let Some(waiting) = one.waiting() {
+            print::line(format!("{}: {waiting}", one.name));
+        }
+        for PartitionFailure { partition, error } in one.failures.iter().take(SHOWN_PARTITIONS) {
             print::line(format!(
                 "{} in {partition}: {}",
                 one.name,

@@ -27,7 +27,7 @@ pub use duplicates::DuplicateSearch;
 pub use history::previous;
 pub use kept::{Inputs, inputs};
 pub use layout::Layout;
-pub use migrations::retired_migrations;
+pub use migrations::{MigrationHistory, retired_migrations};
 pub use page::{Evaluated, Hopeless, Page, PageEnd, PageError, PageTask, page};
 #[cfg(feature = "planted")]
 pub use planted::Planted;
@@ -221,6 +221,19 @@ pub fn current(view: &dyn View) -> Result<Option<Arc<Deployment>>, ViewError> {
         Some((hash, ..)) => load(view, &hash),
         None => Ok(None),
     }
+}
+
+/// Whether a partition has been restored or imported, and has yet to reach the cluster's bundle. Its
+/// jobs wait meanwhile, except for migrations.
+///
+/// # Errors
+/// If the state cannot be read.
+pub fn is_catching_up(view: &dyn View) -> Result<bool, ViewError> {
+    let Some(hashes) = view.get(Space::Meta, meta::CATCHING_UP)? else {
+        return Ok(false);
+    };
+    let hashes = String::from_utf8_lossy(&hashes);
+    Ok(active(view)?.is_some_and(|(hash, ..)| hashes.contains(&hash)))
 }
 
 /// Whether this bundle is active or is being backfilled.

@@ -90,6 +90,22 @@ pub fn execute(
     Ok(Executed::new(tx, changed.map_err(rejected)?))
 }
 
+/// Refuses to run a job, other than a migration, while its partition catches up with the cluster.
+///
+/// # Errors
+/// `jobs-held`, or if the state cannot be read.
+pub fn check_caught_up(view: &dyn View) -> Result<(), CallError> {
+    if !crate::deploy::is_catching_up(view)? {
+        return Ok(());
+    }
+    let detail = format!(
+        "the jobs of partition '{}' wait until it runs the cluster's application; check `flower partition list`",
+        view.partition()
+    );
+    let problem = flower_api::wire::Problem::new(503, flower_api::jobs::HELD, "Jobs held", detail);
+    Err(CallError::Refused(problem.retryable()))
+}
+
 /// A transaction for the node's own work, which bounds itself and ignores the configured limits.
 fn transaction(view: Arc<dyn View>, deployment: Arc<Deployment>, stamp: Stamp) -> Transaction {
     let limits = Limits::default();

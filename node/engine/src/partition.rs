@@ -6,6 +6,7 @@
 
 pub mod canary;
 pub mod catalog;
+pub mod catch_up;
 mod command;
 pub mod flag;
 mod keys;

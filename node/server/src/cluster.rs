@@ -4,6 +4,7 @@ mod canaries;
 mod deploy;
 pub(crate) mod groups;
 mod locate;
+mod migrations;
 mod mover;
 mod registration;
 mod removal;

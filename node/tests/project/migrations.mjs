@@ -202,3 +202,64 @@ test("migrations work in a full partition", async (t) => {
   await dev.deploy(app("displayName: t.text()"));
   assert.deepEqual((await read(dev, "acme"))[299], { n: 299, runs: 1000, displayName: "item 299" });
 });
+
+test("no partition is left behind in silence", async (t) => {
+  const dev = await startDev(t, app(NAME), { groups: 2 });
+  await populate(dev, { small: 1, acme: 1 }, 2);
+  const fill = (partition, from, count = 1) => dev.client.partition(partition).mutate("fill", { from, count });
+  const count = `migration("count", items, (item) => ${COUNT});`;
+
+  await t.test("one that has rejected the bundle counts as unfinished", async () => {
+    await fill("acme", 0);
+    dev.write("unique.js", app(NAME, count).replace("byName: [field]", "byName: { on: [field], unique: true }"));
+    await dev.flower("deploy unique.js --allow-partial", 3);
+    for (const flags of ["", " --partition acme"]) {
+      assert.match(await dev.flower(`migrations --wait${flags}`, 3), /count: not started in acme\n.*count in acme: it has rejected/s);
+    }
+    await dev.flower("migrations --wait --partition small");
+  });
+
+  await t.test("removing the migration names it, and declaring it again covers its old rows only", async () => {
+    assert.match(await dev.deploy(app(NAME, "// Counted.")), /warning: migration count has not finished in partition 'acme'/);
+    await fill("acme", 1);
+    assert.match(await dev.deploy(app(NAME, count)), /warning: adds migration count again.*new name/);
+    await dev.flower("migrations --wait");
+    assert.deepEqual([await runs(dev, "acme"), await runs(dev, "small")], [[1, 1, 0], [1]]);
+  });
+
+  await t.test("a name keeps its table", async () => {
+    const moved = app(NAME, 'migration("count", "notes", () => {});');
+    assert.match(await dev.deploy(moved, 3), /cannot change its table from items to notes/);
+    assert.doesNotMatch(await dev.deploy(app(NAME)), /warning/);
+    assert.match(await dev.deploy(moved, 3), /cannot change its table from items to notes/);
+  });
+
+  await t.test("after a failure and a rollback, the dry run counts the rows that will change", async () => {
+    await fill("small", 1, 9);
+    await dev.deploy(app(NAME, `migration("again", items, ${blockedAt(6)});`));
+    await eventually(async () => assert.equal((await dev.json("migrations --partition small", 3))[0].rows, 6));
+    assert.match(await dev.flower("deploy --rollback"), /warning: migration again has not finished in partition 'small'/);
+    await fill("small", 10, 3);
+    const fixed = app(NAME, `migration("again", items, (item) => ${COUNT});`);
+    dev.write("dry.js", fixed);
+    assert.match(await dev.flower("migrations --dry-run dry.js --partition small"), /again: 4 rows, 4 would change/);
+    assert.match(await dev.deploy(fixed), /warning: adds migration again again/);
+    await dev.flower("migrations --wait");
+    assert.deepEqual((await runs(dev, "small")).slice(5), [1, 1, 1, 1, 1, 0, 0, 0]);
+  });
+});
+
+test("a former name cannot be reused while rows may have it", async (t) => {
+  const OLD = "name: t.text().optional()";
+  const dev = await startDev(t, app(OLD));
+  await populate(dev, { _: 0, acme: 3 });
+  const waiting = (name) => app(name).replace("const field", `migration("first", "items", ${blockedAt(0)});\nconst field`);
+  await dev.deploy(waiting('login: t.text().optional().renamedFrom("name")'));
+  for (const other of [OLD, 'alias: t.text().optional().renamedFrom("name")']) {
+    assert.match(await dev.deploy(app(`login: t.text().optional(), ${other}`), 3), /acme.*cannot reuse the name 'name'/s);
+  }
+  await dev.client.partition("acme").mutate("note", { n: 0 });
+  await eventually(() => dev.flower("migrations --wait"));
+  await dev.deploy(app(`login: t.text().optional(), ${OLD}`));
+  assert.deepEqual((await read(dev, "acme"))[2], { n: 2, runs: 1, login: "item 2" });
+});

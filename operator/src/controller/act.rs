@@ -381,10 +381,12 @@ async fn send(
         }
         Step::Deploy { .. } => {
             let call = deploy(stage, loose(fence));
-            match allows_partial(stage) {
-                true => admin.deploy_partial(at, &call).await?,
-                false => admin.deploy(at, &call).await?,
+            let result = match allows_partial(stage) {
+                true => admin.deploy_partial(at, &call).await,
+                false => admin.deploy(at, &call).await,
             };
+            super::app_warnings::publish(stage.ctx, stage.object, &result).await;
+            result?;
             "deploy"
         }
         // The other steps are Kubernetes API calls, which `act` handles.

@@ -48,7 +48,8 @@ pub struct FlowerRestoreSpec {
     /// The partition gets its last state at or before this RFC 3339 time.
     #[schemars(length(max = 64), extend("format" = "date-time"))]
     pub time: String,
-    /// Timers whose jobs are left out, so that they do not repeat their damage.
+    /// Timers and actions whose jobs are left out, and cron schedules whose missed run is, so that they
+    /// do not repeat their damage.
     #[serde(default)]
     #[schemars(length(max = MAX_OMITTED_TIMERS), inner(length(max = 128)))]
     pub without_timers: Vec<String>,
@@ -68,7 +69,7 @@ pub enum RestoreStage {
     Pending,
     /// The backup is being read. The partition serves its current data.
     Preparing,
-    /// The partition is paused while its data is exchanged.
+    /// The partition is paused while its data is exchanged, and then switches to the cluster's application.
     Swapping,
     /// The partition has the restored data.
     Completed,
@@ -105,7 +106,8 @@ pub struct FlowerRestoreStatus {
     /// Whether the replaced data is kept. A later restore of the partition drops it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub undoable: bool,
-    /// Consequences that need attention, such as timers that ran again.
+    /// Consequences that need attention, such as overdue jobs, or a partition that cannot switch to the
+    /// cluster's application.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
 }

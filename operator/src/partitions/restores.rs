@@ -8,7 +8,9 @@ use std::{convert::Infallible, sync::Arc};
 
 use flower_api::{
     admin::AdminError,
-    partitions::{OfRestore, PartitionRestore, RestorePartition, path},
+    partitions::{
+        OfRestore, PartitionRestore, RestorePartition, RestorePhase, RestoreReport, path,
+    },
 };
 use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
@@ -236,8 +238,20 @@ async fn send(
                 time_ms,
                 without_timers: restore.spec.without_timers.clone(),
             };
-            return client.post(path::RESTORE, call).await;
+            return client.post(path::RESTORE, call).await.map(settled_state);
         }
     };
-    client.post(path, OfRestore { name, id: Some(id) }).await
+    let call = OfRestore { name, id: Some(id) };
+    client.post(path, call).await.map(settled_state)
+}
+
+/// An exchange ends only once the partition has switched to the cluster's application or cannot, so
+/// that the status gets the final warnings.
+fn settled_state(RestoreReport { restore, switching }: RestoreReport) -> PartitionRestore {
+    let phase = match restore.phase {
+        RestorePhase::Completed if switching => RestorePhase::Swapping,
+        RestorePhase::Undone if switching => RestorePhase::Undoing,
+        phase => phase,
+    };
+    PartitionRestore { phase, ..restore }
 }

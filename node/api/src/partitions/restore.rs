@@ -84,6 +84,18 @@ pub struct PartitionRestore {
     pub warnings: Vec<String>,
 }
 
+/// The response to a request about a restore.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreReport {
+    /// The state of the restore.
+    #[serde(flatten)]
+    pub restore: PartitionRestore,
+    /// Whether the partition serves, but is still on its way to the cluster's application. If it does
+    /// not get there, the warnings say why once this is false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub switching: bool,
+}
+
 impl RestorePartition {
     /// Checks the sizes of the fields.
     ///

@@ -1,13 +1,17 @@
-//! Tells whether an import has left a partition on an application other than the cluster's.
+//! Tells whether an import has left a partition on an application other than the cluster's, or
+//! without a migration that its data needs.
 
 use std::time::{Duration, Instant};
 
 use flower_api::{
     PartitionId,
     admin::{AdminError, Endpoint},
+    migrations::MISSING_PATH,
     partitions::{PartitionList, path},
     transport::{AdminRequest, AdminTransport, Patience},
 };
+
+use flower_engine::partition::catch_up::explain_missing;
 
 use super::PAUSE;
 use crate::admin_client::AdminClient;
@@ -19,21 +23,25 @@ pub(super) async fn after_named_import(
     name: &str,
     retry_limit: Duration,
 ) -> Option<String> {
-    let (client, start) = (client.clone().in_partition(None), Instant::now());
+    let cluster = client.clone().in_partition(None);
+    let start = Instant::now();
     loop {
-        let listed = list(&client, at).await;
+        let listed = list(&cluster, at).await;
         let all = listed.as_ref().map_or(&[][..], |list| &list.partitions);
         let find = |name: &str| all.iter().find(|one| one.name.0 == name);
         let waiting = match find(name).zip(find(PartitionId::ROOT)) {
             Some((own, root)) if root.deployment.is_none() || own.deployment == root.deployment => {
-                return None;
+                let why = missing_migrations(client, at).await?;
+                return Some(format!(
+                    "partition '{name}' runs the cluster's application, but {why}"
+                ));
             }
             Some((own, _)) => match &own.failed_build {
                 Some(failed) => {
                     return Some(format!(
-                        "partition '{name}' stays on the export's application, because it rejected \
-                         the cluster's: {}. Correct the rows, then deploy the cluster's \
-                         application again",
+                        "partition '{name}' stays on the export's application, and its jobs wait, \
+                         because it rejected the cluster's: {}. Once that is corrected, deploy the \
+                         cluster's application again",
                         failed.why
                     ));
                 }
@@ -57,12 +65,26 @@ pub(super) async fn after_root_import(
     before: Option<String>,
 ) -> Option<String> {
     let (before, now) = (before?, client.deployment(at).await.ok()??.hash);
-    (before != now).then(|| {
+    let replaced = (before != now).then(|| {
         format!(
             "the cluster now runs the export's application ({now:.12}) instead of {before:.12}; \
              deploy yours again if it is newer"
         )
-    })
+    });
+    let missing = missing_migrations(client, at).await;
+    let missing = missing.map(|why| format!("the export is older than the cluster, so {why}"));
+    let warnings = Vec::from_iter(replaced.into_iter().chain(missing));
+    (!warnings.is_empty()).then(|| warnings.join(". Also, "))
+}
+
+/// Names the migrations that the partition's data needs. An older release cannot tell.
+async fn missing_migrations(client: &AdminClient, at: &Endpoint) -> Option<String> {
+    let request = AdminRequest {
+        patience: Patience::Long,
+        ..AdminRequest::get(MISSING_PATH)
+    };
+    let names: Vec<String> = client.exchange(at, request).await.ok()?.decoded(at).ok()?;
+    (!names.is_empty()).then(|| explain_missing(names.iter().map(String::as_str)))
 }
 
 async fn list(client: &AdminClient, at: &Endpoint) -> Result<PartitionList, AdminError> {

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 use clap::{ArgGroup, Args};
 use flower_api::{
     admin::{AdminError, Endpoint},
-    partitions::{OfRestore, PartitionRestore, RestorePartition, RestorePhase, path},
+    partitions::{
+        OfRestore, PartitionRestore, RestorePartition, RestorePhase, RestoreReport, path,
+    },
     transport::{AdminRequest, AdminTransport, Patience},
 };
 use flower_server::backup::catalog::format_time;
@@ -110,7 +112,8 @@ fn summary(args: &RestoreArgs, result: &PartitionRestore) -> Result<String, Stri
     }
 }
 
-/// Repeats a request until the restore has ended, also through a move or an election.
+/// Repeats a request until the restore has ended and the partition has switched to the cluster's
+/// application, if it can. It continues through a move or an election.
 async fn wait(
     client: &AdminClient,
     at: &Endpoint,
@@ -119,14 +122,18 @@ async fn wait(
 ) -> Result<PartitionRestore, AdminError> {
     let bar = progress::bytes("Restoring", 0);
     let (mut answered, mut changed) = (Instant::now(), false);
+    let mut was_switching = false;
     loop {
         let request = AdminRequest::with(at, path, Patience::Long, call)?;
         match client
             .exchange(at, request)
             .await?
-            .decoded::<PartitionRestore>(at)
+            .decoded::<RestoreReport>(at)
         {
-            Ok(state) => {
+            Ok(RestoreReport {
+                restore: state,
+                switching,
+            }) => {
                 answered = Instant::now();
                 changed |= state.changed;
                 match state.phase {
@@ -135,6 +142,14 @@ async fn wait(
                         bar.set_position(state.done_bytes);
                     }
                     RestorePhase::Swapping | RestorePhase::Undoing => changed = true,
+                    _ if switching => {
+                        if !std::mem::replace(&mut was_switching, true) {
+                            bar.finish_and_clear();
+                            print::complain(
+                                "the partition serves, and is switching to the cluster's application",
+                            );
+                        }
+                    }
                     _ => return Ok(PartitionRestore { changed, ..state }),
                 }
             }

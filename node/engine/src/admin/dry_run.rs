@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flower_api::{
     manifest::Manifest,
-    migrations::{DryRunPage, Migration, Position, Sample},
+    migrations::{DryRunPage, Migration, Position, Progress, Sample},
     plain,
 };
 use serde_json::Value;
@@ -53,16 +53,21 @@ impl DryRun<'_> {
         let at = from.as_ref().map_or(Some(0), |from| {
             pending.iter().position(|(one, _)| one.name == from.name)
         });
-        let Some((at, (migration, start))) = at.and_then(|at| Some((at, pending.get(at)?))) else {
+        let Some((at, (migration, left))) = at.and_then(|at| Some((at, pending.get(at)?))) else {
             return Ok(DryRunPage::default());
         };
         let mut after = from
             .map(|from| from.after)
             .unwrap_or_default()
-            .max(start.clone());
+            .max(left.after.clone());
         let (view, deployment) = self.deployed()?;
         let first = record::row_key(&migration.table, &after);
-        let rows = walk::rows(&*view, &migration.table, &first, ROWS)?;
+        let mut rows = walk::rows(&*view, &migration.table, &first, ROWS)?;
+        if let Some(until) = &left.until {
+            let end = record::row_key(&migration.table, until);
+            rows.end |= rows.found.last().is_some_and(|(key, _)| key[..] >= end[..]);
+            rows.found.retain(|(key, _)| key[..] < end[..]);
+        }
         let name = migration.name.clone();
         let mut page = DryRunPage {
             name: Some(name.clone()),
@@ -90,8 +95,8 @@ impl DryRun<'_> {
         Ok(page)
     }
 
-    /// The migrations that would run, each with the last row that it has already migrated.
-    fn pending(&self) -> Result<Vec<(&Migration, String)>, ViewError> {
+    /// The migrations that would run, each with the bounds of the rows that it has left.
+    fn pending(&self) -> Result<Vec<(&Migration, Progress)>, ViewError> {
         let active = deploy::current(&*self.view)?;
         let known = active
             .as_ref()
@@ -104,11 +109,11 @@ impl DryRun<'_> {
                 true => migrations::resumed(view, name)?,
                 false => migrations::read(view, name)?,
             };
-            let after = match progress {
-                Some(progress) => progress.until.map(|_| progress.after),
-                None => is_new.then(String::new),
+            let left = match progress {
+                Some(progress) => progress.until.is_some().then_some(progress),
+                None => is_new.then(Progress::default),
             };
-            pending.extend(after.map(|after| (migration, after)));
+            pending.extend(left.map(|left| (migration, left)));
         }
         Ok(pending)
     }

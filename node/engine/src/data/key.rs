@@ -114,6 +114,11 @@ pub mod meta {
     pub const CRON: &[u8] = b"cron\0";
     /// Prefix of the JSON progress of a migration, followed by its name.
     pub const MIGRATION: &[u8] = b"migration\0";
+    /// JSON of the cluster's migrations, in the order of their deployments. It belongs to the group.
+    pub(crate) const MIGRATION_HISTORY: &[u8] = b"migration_history";
+    /// The hashes of the bundles on which a restored or imported partition has yet to reach the
+    /// cluster's, one after another.
+    pub const CATCHING_UP: &[u8] = b"catching_up";
     /// Checksum of the export that was imported last.
     pub const IMPORTED: &[u8] = b"imported";
 }

@@ -64,6 +64,11 @@ pub fn compare_with(before: &Manifest, after: &Manifest, inputs: &Inputs) -> Vec
     for what in super::jobs::changes(before, after) {
         push(&mut out, Impact::Safe, what);
     }
+    for known in &before.migrations {
+        if let Some(what) = super::migrations::table_change(known, after) {
+            push(&mut out, Impact::LosesData, what);
+        }
+    }
     out.sort_by_key(|difference| std::cmp::Reverse(difference.impact));
     out
 }

@@ -4,6 +4,9 @@
 //! that revision. Its record outlives its declaration, and new partitions inherit it, so that no
 //! name runs twice. A rename is harmless to repeat, and starts over whenever it is added.
 
+mod history;
+mod rename;
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -11,18 +14,23 @@ use flower_api::{
     Revision,
     manifest::Manifest,
     migrations::{Migration, Progress},
+    partitions::WARNING,
 };
 
-use super::{record::damaged, walk};
+use super::{Deployment, record::damaged, walk};
 use crate::{
     PatchBuilder, Space, View, ViewError,
     data::{codec, key::meta},
 };
 
+pub use history::MigrationHistory;
+pub(crate) use history::PastDeployment;
+pub(crate) use rename::{Rename, is_rename};
+
 /// The most rows in a batch.
 pub(crate) const BATCH: u64 = 128;
-/// The prefix of the name that the SDK gives to the migration of a renamed field.
-const RENAME: &str = "rename:";
+/// Follows a migration's name in the name of a record that holds a further range of its rows.
+pub(crate) const RANGE: char = '@';
 
 pub(crate) fn key(name: &str) -> Vec<u8> {
     [meta::MIGRATION, name.as_bytes()].concat()
@@ -45,7 +53,7 @@ pub(crate) fn read(view: &dyn View, name: &str) -> Result<Option<Progress>, View
 
 /// The progress from which a migration continues when a bundle adds it.
 pub(crate) fn resumed(view: &dyn View, name: &str) -> Result<Option<Progress>, ViewError> {
-    Ok(read(view, name)?.filter(|_| !name.starts_with(RENAME)))
+    Ok(read(view, name)?.filter(|_| !is_rename(name)))
 }
 
 /// The migrations that earlier bundles declared and the active one does not.
@@ -53,16 +61,20 @@ pub(crate) fn resumed(view: &dyn View, name: &str) -> Result<Option<Progress>, V
 /// # Errors
 /// If the state cannot be read.
 pub fn retired_migrations(view: &dyn View) -> Result<Vec<String>, ViewError> {
-    let mut names = all(view)?;
-    names.retain(|name, _| !name.starts_with(RENAME));
+    let mut names = names(view)?;
+    names.retain(|name| !is_rename(name));
     if !names.is_empty()
         && let Some(active) = super::current(view)?
     {
-        for migration in &active.manifest.migrations {
-            names.remove(&migration.name);
-        }
+        names.retain(|name| !declares(&active.manifest, name));
     }
-    Ok(names.into_keys().collect())
+    Ok(names)
+}
+
+/// The migrations that have a record.
+fn names(view: &dyn View) -> Result<Vec<String>, ViewError> {
+    let names = all(view)?.into_keys();
+    Ok(names.filter(|name| !name.contains(RANGE)).collect())
 }
 
 /// All progress records, by name.
@@ -78,10 +90,13 @@ pub(crate) fn all(view: &dyn View) -> Result<BTreeMap<String, Progress>, ViewErr
     records.found.iter().map(named).collect()
 }
 
+pub(crate) fn declares(manifest: &Manifest, name: &str) -> bool {
+    manifest.migrations.iter().any(|one| one.name == name)
+}
+
 /// The migrations of `these` whose names `those` lacks.
 fn only_in<'a>(these: &'a Manifest, those: &'a Manifest) -> impl Iterator<Item = &'a Migration> {
-    let is_known = |name: &str| those.migrations.iter().any(|other| other.name == name);
-    (these.migrations.iter()).filter(move |one| !is_known(&one.name))
+    (these.migrations.iter()).filter(move |one| !declares(those, &one.name))
 }
 
 /// Describes the migrations that a deployment adds or removes.
@@ -93,10 +108,11 @@ pub(super) fn changes(
     let mut lines = Vec::new();
     for Migration { name, table } in only_in(new, old) {
         lines.push(match resumed(view, name)? {
-            Some(Progress { until: None, .. }) => {
-                format!("adds migration {name} again, which runs only where it had not finished; rows written since its removal need a migration with a new name")
-            }
-            _ => format!("runs migration {name} on {table}; follow it with `flower migrations`"),
+            Some(_) => format!(
+                "{WARNING}adds migration {name} again, which runs only where it had not finished; \
+                 rows written since its removal need a migration with a new name"
+            ),
+            None => format!("runs migration {name} on {table}; follow it with `flower migrations`"),
         });
     }
     for Migration { name, .. } in only_in(old, new) {
@@ -107,38 +123,101 @@ pub(super) fn changes(
     Ok(lines)
 }
 
-/// Starts the migrations that `new` adds, and lets those that have failed try again at once.
+/// The error for a bundle that declares a migration on another table than `known` had, if it does.
+pub(super) fn table_change(known: &Migration, new: &Manifest) -> Option<String> {
+    let Migration { name, table } = new.migrations.iter().find(|one| one.name == known.name)?;
+    (!known.table.is_empty() && known.table != *table).then(|| {
+        format!(
+            "migration {name} cannot change its table from {} to {table}, because each name runs \
+             once; give it a new name",
+            known.table
+        )
+    })
+}
+
+/// The reasons for which the partition's migrations do not allow a deployment.
+pub(super) fn refusals(
+    view: &dyn View,
+    old: &Manifest,
+    new: &Manifest,
+) -> Result<Vec<String>, ViewError> {
+    let history = MigrationHistory::stored(view)?;
+    let undeclared = history.migrations().map(|(one, _)| one);
+    let undeclared = undeclared.filter(|one| !declares(old, &one.name));
+    let mut refusals = Vec::new();
+    for known in old.migrations.iter().chain(undeclared) {
+        let name = &known.name;
+        let Some(rename) = Rename::of(name) else {
+            if let Some(why) = table_change(known, new)
+                && (declares(old, name) || read(view, name)?.is_some())
+            {
+                refusals.push(why);
+            }
+            continue;
+        };
+        if !rename.conflicts_with(new) {
+            continue;
+        }
+        let is_unfinished = match read(view, name)? {
+            Some(progress) => {
+                progress.until.is_some() && (declares(old, name) || rename.applies_to(old))
+            }
+            None => rename.applies_to(old) && walk::rows_of(view, rename.table)? > 0,
+        };
+        if is_unfinished {
+            let Rename {
+                table,
+                former,
+                field,
+            } = rename;
+            refusals.push(format!(
+                "table {table} cannot reuse the name '{former}', because its rename to '{field}' has \
+                 not finished; keep .renamedFrom(\"{former}\") until `flower migrations` shows that it has"
+            ));
+        }
+    }
+    Ok(refusals)
+}
+
+/// Starts the migrations that the bundle `hash` adds, and lets those that have failed try again at once.
 pub(super) fn activate(
     view: &dyn View,
     patch: &mut PatchBuilder,
-    old: Option<&Manifest>,
+    old: Option<&Deployment>,
+    hash: &str,
     new: &Manifest,
     revision: Revision,
 ) -> Result<(), ViewError> {
-    let Some(old) = old else { return Ok(()) };
+    let history = match view.is_named_partition() {
+        true => MigrationHistory::stored(view)?,
+        false => MigrationHistory::record(view, patch, old, hash, new)?,
+    };
     let mut write = |name: &str, progress| patch.put(Space::Meta, key(name), encode(&progress));
+    let old = old.map(|old| &old.manifest);
+    // A migration that the partition has missed covers the present rows if it is declared again.
+    for (Migration { name, table }, _) in history.migrations().filter(|_| history.ends_with(hash)) {
+        let is_declared = declares(new, name) || old.is_some_and(|old| declares(old, name));
+        if !is_rename(name) && !is_declared && read(view, name)?.is_none() {
+            match old {
+                Some(_) => write(name, start(view, table, revision)?),
+                None => write(name, Progress::default()),
+            }
+        }
+    }
+    let Some(old) = old else { return Ok(()) };
     for Migration { name, .. } in only_in(old, new) {
         if read(view, name)?.is_none() {
             write(name, Progress::default());
         }
     }
     for Migration { name, table } in &new.migrations {
-        let is_new = old.migrations.iter().all(|other| other.name != *name);
+        let is_new = !declares(old, name);
         let known = match is_new {
             true => resumed(view, name)?,
             false => read(view, name)?,
         };
         match known {
-            None if is_new => {
-                let total = walk::rows_of(view, table)?;
-                let progress = Progress {
-                    until: codec::mint_id(revision, 0).filter(|_| total > 0),
-                    total,
-                    batch: BATCH,
-                    ..Progress::default()
-                };
-                write(name, progress);
-            }
+            None if is_new => write(name, start(view, table, revision)?),
             Some(failed) if failed.error.is_some() => {
                 let retry = Progress {
                     due_at: 0,
@@ -152,4 +231,16 @@ pub(super) fn activate(
         }
     }
     Ok(())
+}
+
+/// The progress of a migration that covers the rows before a revision. An unknown table, whose name
+/// is empty, may have some.
+fn start(view: &dyn View, table: &str, revision: Revision) -> Result<Progress, ViewError> {
+    let total = walk::rows_of(view, table)?;
+    Ok(Progress {
+        until: codec::mint_id(revision, 0).filter(|_| total > 0 || table.is_empty()),
+        total,
+        batch: BATCH,
+        ..Progress::default()
+    })
 }

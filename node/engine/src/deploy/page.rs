@@ -255,8 +255,14 @@ fn finish(
         &build.hash,
         (&next.manifest, &build.kept),
     )?;
-    let old = Some(&running.manifest);
-    migrations::activate(view, &mut patch, old, &next.manifest, revision)?;
+    migrations::activate(
+        view,
+        &mut patch,
+        Some(running),
+        &next.hash,
+        &next.manifest,
+        revision,
+    )?;
     let (hash, by) = (build.hash.clone(), build.managed_by.clone());
     plan::activate(&mut patch, hash, revision, by);
     Ok(Page {

@@ -98,8 +98,14 @@ pub(super) fn plan(
     if immediate {
         let next = (manifest, &planner.kept);
         replace(view, &mut patch, before.as_deref(), &hash, next)?;
-        let old = before.as_ref().map(|before| &before.manifest);
-        migrations::activate(view, &mut patch, old, manifest, revision)?;
+        migrations::activate(
+            view,
+            &mut patch,
+            before.as_deref(),
+            &hash,
+            manifest,
+            revision,
+        )?;
         activate(&mut patch, hash.clone(), revision, managed_by);
         return Ok(done(patch, hash, planner.changes, true));
     }
@@ -290,6 +296,7 @@ impl<'a> Planner<'a> {
         let old = self.before.as_ref().map_or(&nothing, |b| &b.manifest);
         let mut differences = diff(old, &self.manifest);
         let migrations = migrations::changes(self.view, old, &self.manifest)?;
+        self.refused = migrations::refusals(self.view, old, &self.manifest)?;
         differences.extend(migrations.into_iter().map(Change::Code));
         if differences.is_empty() {
             self.changes.push("changes code only".into());

@@ -2,6 +2,9 @@
 //! leader continues where the last one stopped. A batch that fails is retried with fewer rows,
 //! until the failure is down to a single one.
 
+mod inserted;
+mod survey;
+
 use flower_api::{
     jobs::Changed,
     migrations::{Migration, Progress, Status},
@@ -12,9 +15,11 @@ use serde_json::json;
 use super::Due;
 use crate::{
     Deployment, Space, View, ViewError,
-    deploy::migrations::{BATCH, decode, encode, key, read},
+    deploy::migrations::{BATCH, MigrationHistory, decode, encode, key, read},
     txn::transaction::{Result, Transaction},
 };
+
+pub use survey::MigrationSurvey;
 
 /// The prefix of a batch's name, both as a timer and as a handler.
 pub(crate) const PREFIX: &str = "migration.";
@@ -44,7 +49,7 @@ pub fn statuses(
     deployment.manifest.migrations.iter().map(status).collect()
 }
 
-/// The next batch of the first unfinished migration.
+/// The next batch of the first unfinished migration that waits for none of an earlier deployment.
 ///
 /// # Errors
 /// If the state cannot be read.
@@ -52,9 +57,15 @@ pub fn next(
     view: &dyn View,
     deployment: &Deployment,
 ) -> std::result::Result<Option<Due>, ViewError> {
-    let mut all = statuses(view, deployment)?.into_iter();
-    let first = all.find(|status| status.progress.until.is_some());
-    Ok(first.map(
+    let mut unfinished = statuses(view, deployment)?;
+    unfinished.retain(|status| status.progress.until.is_some());
+    let history = match unfinished.len() {
+        0 | 1 => MigrationHistory::default(),
+        _ => MigrationHistory::stored(view)?,
+    };
+    let names = || unfinished.iter().map(|status| &status.migration.name);
+    let first = names().position(|name| !names().any(|other| history.precedes(other, name)));
+    Ok(first.map(|at| unfinished.swap_remove(at)).map(
         |Status {
              migration,
              progress,
@@ -68,7 +79,7 @@ pub fn next(
 
 /// A batch that is about to run.
 pub(crate) struct Batch {
-    key: Vec<u8>,
+    name: String,
     progress: Progress,
 }
 
@@ -96,17 +107,13 @@ impl Batch {
         let Some(name) = name_of(due).filter(|name| declared.any(|one| one.name == *name)) else {
             return Ok(None);
         };
-        let key = key(name);
-        let progress = tx
-            .read(Space::Meta, &key)?
-            .as_deref()
-            .map(decode)
-            .transpose()?;
+        let progress = progress_of(tx, name)?;
         let is_due =
             |at: &Progress| at.until.is_some() && (at.due_at, &at.after) == (due.at, &due.id);
-        Ok(progress
-            .filter(is_due)
-            .map(|progress| Self { key, progress }))
+        Ok(progress.filter(is_due).map(|progress| Self {
+            name: name.to_owned(),
+            progress,
+        }))
     }
 
     fn size(&self) -> u64 {
@@ -123,7 +130,8 @@ impl Batch {
 
     pub fn finish(self, tx: &mut Transaction, visited: Visited) -> Result<Changed> {
         let size = self.size();
-        let progress = Progress {
+        inserted::share(tx, &self.name)?;
+        let mut progress = Progress {
             until: self.progress.until.filter(|_| visited.rows >= size),
             after: visited.last.unwrap_or(self.progress.after),
             rows: self.progress.rows + visited.rows,
@@ -131,12 +139,20 @@ impl Batch {
             batch: 2 * size,
             ..Progress::default()
         };
-        write(tx, self.key, &progress)
+        if progress.until.is_none() {
+            inserted::take_next(tx, &self.name, &mut progress)?;
+        }
+        write(tx, &self.name, &progress)
     }
 }
 
-fn write(tx: &mut Transaction, key: Vec<u8>, progress: &Progress) -> Result<Changed> {
-    tx.put(Space::Meta, key, Some(encode(progress)))?;
+fn progress_of(tx: &mut Transaction, name: &str) -> Result<Option<Progress>> {
+    let record = tx.read(Space::Meta, &key(name))?;
+    Ok(record.as_deref().map(decode).transpose()?)
+}
+
+fn write(tx: &mut Transaction, name: &str, progress: &Progress) -> Result<Changed> {
+    tx.put(Space::Meta, key(name), Some(encode(progress)))?;
     Ok(Changed {
         count: 1,
         next: None,
@@ -155,5 +171,5 @@ pub(super) fn fail(tx: &mut Transaction, due: &Due, error: &str) -> Result<Chang
         progress.attempts += 1;
         progress.error = Some(error[..error.floor_char_boundary(ERROR_BYTES)].to_owned());
     }
-    write(tx, batch.key, &progress)
+    write(tx, &batch.name, &progress)
 }

@@ -24,6 +24,7 @@ impl Store<'_> {
             let problem = Problem::new(503, HELD, "Jobs held", detail).retryable();
             return Err(CallError::Refused(problem.setting("FLOWER_HOLD_JOBS")).into());
         }
+        super::check_caught_up(&*self.tx.view)?;
         let available = json!({ "dueAt": { "gte": 0, "lte": self.now } });
         let (mut messages, mut seen) = (Vec::new(), 0);
         let read_limit = self.tx.cost.bytes_read + flower_api::limits::MIB;

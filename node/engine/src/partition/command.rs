@@ -17,7 +17,7 @@ use super::{
 use crate::{
     CallError, PatchBuilder, Space, View, ViewError,
     data::{key::meta, partition::Partition},
-    deploy::migrations,
+    deploy::{MigrationHistory, migrations},
     limits::Drawn,
 };
 
@@ -72,6 +72,10 @@ pub enum Command {
     CreateMigrated(Partition, u64, Revision, Vec<String>),
     /// Like [`Self::EnableTenantOperations`], for [`FeatureLevel::WORKFLOWS`].
     EnableWorkflows,
+    /// Other groups: adopt group 0's encoded [`MigrationHistory`].
+    SetMigrationHistory(Bytes),
+    /// Other groups: store the record of a bundle that the history keeps, by its hash.
+    KeepBundle(String, Bytes),
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -149,6 +153,8 @@ impl Command {
             | Self::Configure(..)
             | Self::Maintain(_)
             | Self::Change(..)
+            | Self::SetMigrationHistory(_)
+            | Self::KeepBundle(..)
             | Self::Enroll(..) => FeatureLevel::PARTITIONS,
             Self::StartCanary(_, bundle) => {
                 let level = bundle.manifest().map(|manifest| manifest.feature_level());
@@ -310,6 +316,14 @@ pub fn execute(
         Command::Configure(config, bundles) => {
             step.identify()?;
             step.configure(config, bundles)?;
+        }
+        Command::SetMigrationHistory(json) => {
+            let history: MigrationHistory = serde_json::from_slice(json)
+                .map_err(|why| conflict(format!("cannot read the history of migrations: {why}")))?;
+            history.adopt(view, &mut step.patch)?;
+        }
+        Command::KeepBundle(hash, record) => {
+            MigrationHistory::adopt_bundle(view, &mut step.patch, hash, record)?;
         }
         Command::Identify => step.identify()?,
         Command::Enroll(group, history) => step.enroll(*group, history.as_ref()),

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use super::{
     canary,
     catalog::{List, TENANCIES},
+    catch_up,
     flag::Flag,
 };
 use crate::{
@@ -26,7 +27,7 @@ pub(super) const ROOT_START: &[u8] = b"_\0";
 const ROOT_END: &[u8] = b"_\x01";
 
 /// Metadata that belongs to the group.
-const GROUP_META: [&[u8]; 7] = [
+const GROUP_META: [&[u8]; 8] = [
     meta::FORMED,
     meta::TRIMMED,
     meta::REVISION,
@@ -34,6 +35,7 @@ const GROUP_META: [&[u8]; 7] = [
     meta::OWNER,
     meta::FEATURE_LEVEL,
     meta::JOBS_HELD,
+    meta::MIGRATION_HISTORY,
 ];
 
 pub(super) fn is_metadata(space: Space) -> bool {
@@ -164,6 +166,9 @@ impl Partition {
         let mut writes = Vec::with_capacity(patch.writes().len());
         for Write { space, key, value } in patch.writes() {
             self.update_lists(&mut extra, *space, key, value.as_deref());
+            if *space == Space::Meta {
+                catch_up::follow_write(group, self, patch, key, &mut extra)?;
+            }
             let value = match (space, value) {
                 (Space::Deploy, Some(bundle)) => {
                     Some(layout::share(group, key, bundle, &mut extra)?)

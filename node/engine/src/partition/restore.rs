@@ -293,7 +293,7 @@ impl Step<'_> {
                 &tenancy.state,
                 State::Active(None),
             )?;
-            self.update(std::slice::from_ref(partition), self.target()?.as_ref())?;
+            self.update_restored(partition)?;
         }
         self.save(partition, &record);
         Ok(())

@@ -3,10 +3,11 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use flower_api::{ClusterId, partitions::GroupAddresses};
+use flower_api::{ClusterId, Revision, partitions::GroupAddresses};
 
 use super::{
     catalog::{self, Config, List, Tenancy},
+    catch_up::CatchUp,
     command::{Step, conflict},
     flag::Flag,
 };
@@ -52,6 +53,23 @@ pub fn shared_bundles(view: &dyn View, config: &Config) -> Result<Vec<Bytes>, Vi
 fn bundle(view: &dyn View, key: &[u8]) -> Result<Bytes, ViewError> {
     view.get(Space::Deploy, key)?
         .ok_or_else(|| ViewError("a deployed bundle is missing from storage".into()))
+}
+
+/// Records that a partition has rejected the bundle `hash`.
+pub(super) fn record_failure(
+    patch: &mut PatchBuilder,
+    hash: &str,
+    revision: Revision,
+    why: String,
+) {
+    let failed = FailedBuild {
+        hash: hash.to_owned(),
+        since: revision,
+        revision,
+        why,
+    };
+    let json = serde_json::to_vec(&failed).unwrap_or_default();
+    patch.put(Space::Meta, meta::BUILD_FAILED, json);
 }
 
 impl Step<'_> {
@@ -200,8 +218,42 @@ impl Step<'_> {
         let staged = self.config()?.staged;
         let staged = staged.map(|hash| layout::load_shared(self.view, &hash));
         let staged = staged.transpose()?;
-        let mut partitions = partitions.iter();
-        partitions.try_for_each(|partition| self.deploy(partition, target, staged.as_ref()))
+        for partition in partitions {
+            let is_behind = deploy::is_catching_up(&partition.within(self.view))?;
+            if !(is_behind && self.catch_up(partition, target)?) {
+                self.deploy(partition, target, staged.as_ref())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::update`], for a partition whose data has just been replaced.
+    pub fn update_restored(&mut self, partition: &Partition) -> Result<(), ViewError> {
+        match self.target()? {
+            Some(target) if !self.catch_up(partition, &target)? => {
+                self.update(std::slice::from_ref(partition), Some(&target))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Takes a step towards `target`. Returns false if the partition has nothing to catch up on.
+    fn catch_up(&mut self, partition: &Partition, target: &Deployment) -> Result<bool, ViewError> {
+        let view = partition.within(self.view);
+        let is_importing = view.get(Space::Meta, meta::IMPORTING)?.is_some();
+        let active = deploy::current(&view)?.filter(|one| one.hash != target.hash);
+        let Some(active) = active.filter(|_| !is_importing) else {
+            return Ok(false);
+        };
+        let catch_up = CatchUp {
+            group: self.view,
+            view: &view,
+            active: &active,
+            target,
+            revision: self.drawn.revision,
+        };
+        let patch = catch_up.advance()?.seal();
+        self.add(partition, &patch).map(|()| true)
     }
 
     pub fn deploy(
@@ -219,6 +271,9 @@ impl Step<'_> {
         patch.delete(Space::Meta, meta::BUILD_FAILED);
         // A partition that is behind must catch up first, and backfills at activation instead.
         let current = deploy::active(&view)?.is_some_and(|(hash, ..)| hash == target.hash);
+        if current && view.get(Space::Meta, meta::CATCHING_UP)?.is_some() {
+            patch.delete(Space::Meta, meta::CATCHING_UP);
+        }
         let (target, planned) = match staged.filter(|_| current) {
             Some(staged) => (
                 staged,
@@ -239,17 +294,7 @@ impl Step<'_> {
             Ok(planned) => patch.add(PatchBuilder::from(&planned.patch)),
             Err(DeployError::Storage(error)) => return Err(error),
             Err(DeployError::Refused(why)) => {
-                let failed = FailedBuild {
-                    hash: target.hash.clone(),
-                    since: revision,
-                    revision,
-                    why: why.join("; "),
-                };
-                patch.put(
-                    Space::Meta,
-                    meta::BUILD_FAILED,
-                    serde_json::to_vec(&failed).unwrap_or_default(),
-                );
+                record_failure(&mut patch, &target.hash, revision, why.join("; "));
             }
         }
         self.add(partition, &patch.seal())

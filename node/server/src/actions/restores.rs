@@ -27,19 +27,22 @@ impl Context {
 }
 
 impl Actions {
-    /// Whether a partition of this group has ever been restored.
-    pub(super) fn has_been_restored(&self, partition: &Partition) -> bool {
-        last_restore(&self.node.group, partition).is_some()
+    /// The restores of a partition of this group. If they cannot be read, there are none here, but
+    /// [`Context::key_number`] fails.
+    pub(super) fn rollbacks(&self, partition: &Partition) -> Rollbacks {
+        let group = &self.node.group;
+        let rollbacks = Rollbacks::of(&partition.within(&*group.consensus.view()));
+        group.stored(rollbacks).unwrap_or_default()
     }
 
     /// Returns once an attempt must stop, because its partition was restored after the revision of
-    /// its lease. It also stops if a partition that `was_restored` before leaves the group, because
+    /// its lease. A job that `is_restored` itself also stops if the partition leaves the group, because
     /// [`Context::key_number`] reads this node's state.
     pub(super) async fn interrupted_by_restore(
         &self,
         partition: &Partition,
         leased_at: Option<u64>,
-        was_restored: bool,
+        is_restored: bool,
     ) {
         let group = &self.node.group;
         let mut changes = group.consensus.deployments();
@@ -50,8 +53,8 @@ impl Actions {
                 .wait_for(|at| at.position.map_or(0, |position| position.index) >= index)
                 .await
                 .is_ok();
-            let has_left = was_restored && !is_served(group, partition);
-            if has_left || last_restore(group, partition) > leased_at.map(Revision) {
+            let has_left = is_restored && !is_served(group, partition);
+            if has_left || self.rollbacks(partition).latest() > leased_at.map(Revision) {
                 return;
             }
             if !is_applied || changes.changed().await.is_err() {
@@ -60,11 +63,6 @@ impl Actions {
         }
         std::future::pending().await
     }
-}
-
-fn last_restore(group: &Group, partition: &Partition) -> Option<Revision> {
-    let rollbacks = Rollbacks::of(&partition.within(&*group.consensus.view()));
-    group.stored(rollbacks).ok()?.latest()
 }
 
 fn is_served(group: &Group, partition: &Partition) -> bool {

@@ -144,7 +144,7 @@ impl Actions {
     /// Claims the action's first due message, and starts it.
     async fn claim(self: &Arc<Self>, run: Run) -> Run {
         let (env, partition, name) = (&self.node.group.env, run.0.clone(), run.1.name.clone());
-        let was_restored = self.has_been_restored(&partition);
+        let rollbacks = self.rollbacks(&partition);
         let claimed = async {
             let slot = self.budget.slot(&partition, true).ok()?;
             let messages = self
@@ -163,12 +163,13 @@ impl Actions {
         match claimed.await {
             Some((slot, message)) => {
                 let (actions, tasks) = (self.clone(), env.tasks.clone());
+                let is_restored = rollbacks.may_affect(&message.id);
                 let leased_at = message.lease["token"].as_u64();
                 env.tasks.spawn_brief("scheduled action", async move {
                     tokio::select! {
                         biased;
                         () = tasks.stopping() => {}
-                        () = actions.interrupted_by_restore(&partition, leased_at, was_restored) => {}
+                        () = actions.interrupted_by_restore(&partition, leased_at, is_restored) => {}
                         () = actions.work((&partition, &name), message, slot) => {}
                     }
                 });

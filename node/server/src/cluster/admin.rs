@@ -5,7 +5,7 @@ use std::time::Duration;
 use flower_api::{
     GroupId, PartitionId, Revision,
     partitions::{
-        Create, Delete, Move, PartitionRestore, Placement, Quota, QuotaSet, SetQuota, TenantInfo,
+        Create, Delete, Move, Placement, Quota, QuotaSet, RestoreReport, SetQuota, TenantInfo,
         TenantList, check_restore_id, code,
     },
     wire::{self, Problem},
@@ -233,7 +233,7 @@ impl Placements<'_> {
         name: &str,
         action: RestoreAction,
         deadline: Mono,
-    ) -> Result<PartitionRestore> {
+    ) -> Result<RestoreReport> {
         let partition = Partition::new(name).map_err(malformed)?;
         if partition.is_root() {
             return Err(malformed(

@@ -110,24 +110,24 @@ impl Deployer {
         work: &Command,
         deadline: Mono,
     ) -> Result<Vec<String>, Box<Problem>> {
-        let (
-            Reach::All,
-            Command::Deploy {
-                source,
-                manifest,
-                managed_by,
-                seen,
-            },
-        ) = (reach, work)
+        let Command::Deploy {
+            source,
+            manifest,
+            managed_by,
+            seen,
+        } = work
         else {
             return Ok(Vec::new());
         };
         // The sequencer checks this again, but by then a long validation would have been wasted.
         let refusal = not_to_deploy(&*self.group.consensus.view(), managed_by.as_deref(), *seen);
-        match self.group.stored(refusal)? {
-            Some(problem) if self.group.router.leads() => Err(Box::new(problem)),
-            _ => self.validate_partitions(source, manifest, deadline).await,
-        }
+        let mut warnings = match (self.group.stored(refusal)?, reach) {
+            (_, Reach::Partial) => Vec::new(),
+            (Some(problem), _) if self.group.router.leads() => return Err(Box::new(problem)),
+            _ => self.validate_partitions(source, manifest, deadline).await?,
+        };
+        warnings.extend(self.cluster.migration_warnings(manifest).await?);
+        Ok(warnings)
     }
 
     /// Rejects a bundle that is too large for the limit or the volume.

@@ -193,17 +193,18 @@ impl Registrar<'_> {
             .await?;
         self.admit(group, &status, deadline).await?;
         let view = self.group.consensus.view();
-        let Some(config) = self
-            .group
-            .stored(catalog::config(&*view))?
-            .filter(|config| config.version > status.version)
-        else {
+        let config = self.group.stored(catalog::config(&*view))?;
+        let config = config.filter(|config| config.version > status.version);
+        let bundles = config
+            .as_ref()
+            .map(|config| partition::shared_bundles(&*view, config));
+        let bundles = self.group.stored(bundles.transpose())?;
+        drop(view);
+        // The history is read after the settings, so it has all migrations of their bundle.
+        self.cluster.send_migration_history(group, deadline).await?;
+        let Some((config, bundles)) = config.zip(bundles) else {
             return Ok(());
         };
-        let bundles = self
-            .group
-            .stored(partition::shared_bundles(&*view, &config))?;
-        drop(view);
         // An older release would accept the bundle, and then fail to run it.
         for bundle in &bundles {
             let level = self.group.stored(deploy::feature_level(bundle))?;

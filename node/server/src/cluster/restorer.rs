@@ -9,14 +9,15 @@ use bytes::Bytes;
 use flower_api::{
     PartitionId, admin,
     backup::{Job, Phase},
-    partitions::{PartitionRestore, RestorePartition, RestorePhase},
+    partitions::{PartitionRestore, RestorePartition, RestorePhase, RestoreReport},
     wire::{self, Problem, ReadClass},
 };
 use flower_engine::{
-    View, ViewError,
+    View, ViewError, deploy,
     partition::{
         Command, Partition,
         catalog::State,
+        catch_up,
         restore::{self, Batch, Change, Record, overdue_jobs},
     },
 };
@@ -68,6 +69,30 @@ impl Restorer {
     }
 
     pub async fn act(
+        self: &Arc<Self>,
+        partition: &Partition,
+        action: &Action,
+        deadline: Mono,
+    ) -> Result<RestoreReport> {
+        let restore = self.change(partition, action, deadline).await?;
+        let mut report = RestoreReport {
+            restore,
+            switching: false,
+        };
+        let has_ended =
+            [RestorePhase::Completed, RestorePhase::Undone].contains(&report.restore.phase);
+        if has_ended && matches!(action, Action::Run(_) | Action::Undo(_)) {
+            let reader = &self.group.reader;
+            let view = reader
+                .view_of(partition, ReadClass::Fresh, deadline)
+                .await?;
+            self.group
+                .stored(describe_application(&*view, partition, &mut report))?;
+        }
+        Ok(report)
+    }
+
+    async fn change(
         self: &Arc<Self>,
         partition: &Partition,
         action: &Action,
@@ -250,7 +275,13 @@ impl Restorer {
             call.without_timers.clone(),
         );
         let now_ms = env.clock.wall_ms();
-        let check = move || check_timers(&name.within(from.state.view()), &omitted, now_ms);
+        let live = self.group.consensus.view();
+        let check = move || {
+            let archived = name.within(from.state.view());
+            let mut warnings = check_timers(&archived, &omitted, now_ms)?;
+            warnings.extend(catch_up::order_warning(&*live, &archived)?);
+            anyhow::Ok(warnings)
+        };
         let mut warnings = env.run_on(LaneId::Backup, check).await??;
         warnings.extend_from_slice(&archived.restored.warnings);
         step(Change::Begin(source(call))).await?;
@@ -352,6 +383,42 @@ fn describe(partition: &Partition, id: &str, record: &Record, state: &State) -> 
             .map(|spare| spare.warnings.clone())
             .unwrap_or_default(),
     }
+}
+
+/// Adds whether the partition runs the cluster's application, if the report is of its last restore.
+fn describe_application(
+    group: &dyn View,
+    partition: &Partition,
+    report: &mut RestoreReport,
+) -> std::result::Result<(), ViewError> {
+    let history = Record::of(group, partition)?.history;
+    if history
+        .last()
+        .is_none_or(|last| last.id != report.restore.id)
+    {
+        return Ok(());
+    }
+    let view = partition.within(group);
+    let warning = match (deploy::is_catching_up(&view)?, deploy::failed(&view)?) {
+        (true, None) => {
+            report.switching = true;
+            None
+        }
+        (true, Some(failed)) => Some(format!(
+            "partition '{partition}' stays on an earlier application, and its jobs wait, because it \
+             cannot switch to the cluster's: {}",
+            failed.why
+        )),
+        (false, _) => {
+            let missing = catch_up::missing_migrations(group, partition)?;
+            let why = catch_up::explain_missing(missing.iter().map(String::as_str));
+            (!missing.is_empty()).then(|| {
+                format!("partition '{partition}' runs the cluster's application, but {why}")
+            })
+        }
+    };
+    report.restore.warnings.extend(warning);
+    Ok(())
 }
 
 /// Fails unless the `omitted` jobs exist. Returns a warning for each other one that is overdue.

@@ -9,6 +9,7 @@ use flower_api::{
     wire::{self, Problem, ReadClass},
 };
 use flower_engine::{
+    jobs::migration::MigrationSurvey,
     partition::{
         Change, Command, Partition,
         catalog::{List, Tenancy},
@@ -22,7 +23,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
 use super::{
-    Coordinator, RestoreAction, Result, groups::unavailable, removal::Ties, validation::Validate,
+    Coordinator, RestoreAction, Result, groups::unavailable, migrations, removal::Ties,
+    validation::Validate,
 };
 use crate::{
     env::Mono,
@@ -80,6 +82,10 @@ pub(super) enum Request {
     GroupVariables(Declarations),
     /// The same for the receiving node.
     OwnVariables(Declarations),
+    /// The partitions in which a deployment would leave rows unmigrated.
+    SurveyMigrations(MigrationSurvey),
+    /// What the group has of the cluster's history of migrations.
+    MigrationHistory,
 }
 
 impl Request {
@@ -87,9 +93,12 @@ impl Request {
     /// group's own followers send the others.
     fn needs_registration(&self) -> bool {
         match self {
-            Self::Inspect(_) | Self::Locate(_) | Self::List(_) | Self::Validate(_) | Self::Ties => {
-                true
-            }
+            Self::Inspect(_)
+            | Self::Locate(_)
+            | Self::List(_)
+            | Self::Validate(_)
+            | Self::SurveyMigrations(_)
+            | Self::Ties => true,
             Self::Status
             | Self::Tenancies(_)
             | Self::GroupLoads
@@ -99,6 +108,7 @@ impl Request {
             | Self::OwnOutcomes(_)
             | Self::GroupVariables(_)
             | Self::OwnVariables(_)
+            | Self::MigrationHistory
             | Self::Due(_) => false,
             Self::Run(command) => matches!(
                 **command,
@@ -312,6 +322,14 @@ impl Coordinator {
                 ))?)
             }
             Request::Validate(call) => json!(self.validator.validate(call, origin.deadline).await?),
+            Request::SurveyMigrations(survey) => {
+                let findings = migrations::examine(&*fresh().await?, survey.clone());
+                json!(self.group.stored(findings)?)
+            }
+            Request::MigrationHistory => {
+                let status = migrations::HistoryStatus::read(&*fresh().await?);
+                json!(self.group.stored(status)?)
+            }
             Request::GroupLoads => json!(self.group_loads(origin).await),
             Request::Due(queue) => json!(self.own_due(queue).await?),
             Request::GroupVariables(declared) => {

@@ -5,7 +5,7 @@ use flower_api::{
     migrations::{DryRun, DryRunPage, Status},
     wire::{Problem, ReadClass},
 };
-use flower_engine::{CallError, Deadline, Stamp, admin::dry_run, deploy, jobs::migration};
+use flower_engine::{CallError, Deadline, Stamp, admin::dry_run, partition::catch_up};
 
 use super::Tenant;
 use crate::{
@@ -19,12 +19,24 @@ use crate::{
 
 impl Tenant<'_> {
     pub(crate) async fn migrations(&self, deadline: Mono) -> Result<Vec<Status>, Box<Problem>> {
-        let (view, _) = self.view(ReadClass::Fresh, deadline).await?;
-        let read = || match deploy::current(&*view)? {
-            Some(deployment) => migration::statuses(&*view, &deployment),
-            None => Ok(Vec::new()),
-        };
-        self.group.stored(read())
+        let reader = &self.group.reader;
+        let group = reader
+            .view_of(&self.partition, ReadClass::Fresh, deadline)
+            .await?;
+        self.group
+            .stored(catch_up::statuses(&*group, &self.partition))
+    }
+
+    pub(crate) async fn missing_migrations(
+        &self,
+        deadline: Mono,
+    ) -> Result<Vec<String>, Box<Problem>> {
+        let reader = &self.group.reader;
+        let group = reader
+            .view_of(&self.partition, ReadClass::Fresh, deadline)
+            .await?;
+        self.group
+            .stored(catch_up::missing_migrations(&*group, &self.partition))
     }
 
     pub(crate) async fn dry_run(

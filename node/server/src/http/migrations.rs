@@ -20,6 +20,16 @@ pub(super) async fn status(State(front): State<Front>, request: Request) -> Resp
     .await
 }
 
+pub(super) async fn missing(State(front): State<Front>, request: Request) -> Response {
+    let uri = request.uri().clone();
+    answer(front, request, BODY, |front, _, deadline| async move {
+        tenant(&*front.node()?, &uri)?
+            .missing_migrations(deadline)
+            .await
+    })
+    .await
+}
+
 pub(super) async fn dry_run(State(front): State<Front>, request: Request) -> Response {
     let (uri, bound) = (request.uri().clone(), bundle_bound(&front));
     answer(front, request, bound, |front, bytes, deadline| async move {

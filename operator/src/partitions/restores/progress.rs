@@ -110,7 +110,9 @@ pub(super) fn of_phase(spec: &FlowerRestoreSpec, status: &FlowerRestoreStatus) -
         ),
         _ if request(spec, status).is_none() => Progress::Done,
         RestoreStage::Completed if !spec.undo => running("deleting the replaced data"),
-        _ => running("the partition is paused while its data is exchanged"),
+        _ => running(
+            "the partition is paused while its data is exchanged, and then switches to the cluster's application",
+        ),
     }
 }
 

@@ -50,6 +50,13 @@ impl Rollbacks {
         self.0.last().map(|rollback| rollback.at)
     }
 
+    /// Whether the job with this id is older than the last restore or undo, which may thus have rolled
+    /// back some of its calls.
+    pub fn may_affect(&self, job: &str) -> bool {
+        let first_unaffected = self.latest().and_then(|at| codec::mint_id(at, 0));
+        first_unaffected.is_some_and(|id| job < id.as_str())
+    }
+
     pub(super) fn push(&mut self, at: Revision, to: Revision) {
         remember(&mut self.0, Rollback { at, to });
     }

@@ -11,7 +11,7 @@ use flower_engine::{
     ViewError,
     deploy::{self, DuplicateSearch, PageEnd, PageError},
     key::meta,
-    partition::Partition,
+    partition::{Partition, catch_up},
     view::Layers,
 };
 use flower_store::StateView;
@@ -147,8 +147,11 @@ impl Validator {
     ) -> Result<Verdict<()>> {
         let group = self.group.consensus.view();
         let (view, revision) = (partition.view(group.clone()), next_revision(&group));
-        // A rollout skips the same partitions.
+        // A rollout skips the same partitions, or lets them run their migrations first.
         if self.group.stored(partition.refusal(&*group))?.is_some()
+            || self
+                .group
+                .stored(catch_up::has_backlog(&*group, partition))?
             || self
                 .group
                 .stored(view.get(Space::Meta, meta::IMPORTING))?

@@ -11,6 +11,7 @@ use flower_api::wire::code;
 use flower_engine::{
     ViewError,
     jobs::{Command, migration},
+    partition::{self, catalog::List},
     sequencer::{self, Reply},
 };
 use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
@@ -87,7 +88,11 @@ impl Scheduler {
             let view = self.consensus.view();
             agenda.follow(&*view, index, self.consensus.recent(), now)?;
             for run in agenda.take_due(&*view, now, width.saturating_sub(runs.len()))? {
-                runs.push(async move { (self.fire(&run).await, run) });
+                runs.push(async move {
+                    let ran = self.fire(&run).await;
+                    self.continue_catch_up(&run).await;
+                    (ran, run)
+                });
             }
             drop(view);
             let next = agenda.next().filter(|_| runs.len() < width);
@@ -146,6 +151,23 @@ impl Scheduler {
             Ok(_) if problem.code == code::BUDGET => Ran::OverBudget,
             Ok(Reply::Jobs(changed)) if changed.count > 0 => Ran::Other,
             _ => self.pause().await,
+        }
+    }
+
+    /// The end of a migration can leave a restored partition ready for its next bundle. Only
+    /// deployments wake the task that maintains partitions, so this runs its first step.
+    async fn continue_catch_up(&self, (tenant, due): &Run) {
+        let is_outdated = || {
+            let listed = List::Outdated.get::<()>(&*self.consensus.view(), tenant);
+            matches!(listed, Ok(Some(())))
+        };
+        while migration::name_of(due).is_some() && is_outdated() {
+            let step = sequencer::Command::Partitions(Arc::new(partition::Command::Maintain(1)));
+            let deadline = self.env.clock.mono() + RUN_LIMIT;
+            if self.router.lead(step, deadline).await.is_ok() {
+                return;
+            }
+            self.pause().await;
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flower_engine::{
     CallError, Deadline, ReadSet, Stamp, View, ViewError, deploy,
-    jobs::{self, Command, Due, Executed},
+    jobs::{self, Command, Due, Executed, migration},
     sequencer::{Drawn, Prepared, Reply},
 };
 
@@ -22,6 +22,11 @@ pub(super) fn fire(
         Ok(hash) => hash,
         Err(problem) => return Ok((refuse(problem), None)),
     };
+    if migration::name_of(due).is_none()
+        && let Err(error) = jobs::check_caught_up(&*view)
+    {
+        return outcome(Err(error), None);
+    }
     let fired = isolates.fire(&hash, due, view, drawn.into(), deadline);
     outcome(fired, isolates.take_failed_reads())
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{PartitionId, jobs::Kind};
 use flower_engine::{
-    Space, View, ViewError,
+    Space, View, ViewError, deploy,
     jobs::{self, Declarations, Due, migration},
     key::meta,
     partition::{
@@ -147,8 +147,12 @@ impl Agenda {
                     true => manifest.actions.contains_key(*name),
                     false => job.kind != Kind::Queue,
                 });
+            let is_held = deploy::is_catching_up(view)?;
             for (name, _) in listed {
                 self.has_timers = true;
+                if is_held {
+                    break;
+                }
                 let limit = found.len() + capacity;
                 jobs::upcoming(view, deployment, name, |due| {
                     if due.at > now {
@@ -181,7 +185,7 @@ fn affected(of_actions: bool, space: Space, key: &[u8]) -> Option<&str> {
     let relevant = match space {
         Space::Index => key.starts_with(if of_actions { b"__queue_" } else { b"__timer_" }),
         Space::Meta => {
-            [meta::ACTIVE, meta::IMPORTING].contains(&key)
+            [meta::ACTIVE, meta::IMPORTING, meta::CATCHING_UP].contains(&key)
                 || [meta::CRON, meta::MIGRATION]
                     .iter()
                     .any(|prefix| key.starts_with(prefix))
