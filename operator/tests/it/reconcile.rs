@@ -642,6 +642,22 @@ async fn each_refused_bundle_causes_one_event() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_warnings_of_a_deployment_become_events() {
+    let mut world = formed(json!({
+        "app": { "bundle": { "configMapKeyRef": { "name": "app", "key": "app.js" } } },
+    }))
+    .await;
+    world.bundle("warning: a migration has not finished");
+    world.settle().await;
+    let state = world.api.0.lock();
+    let warnings = state.objects.iter().filter(|(key, object)| {
+        key.contains("/events/") && object["reason"] == "Deployed" && object["type"] == "Warning"
+    });
+    let notes = Vec::from_iter(warnings.map(|(_, event)| &event["note"]));
+    assert_eq!(notes, ["a migration has not finished"]);
+}
+
 type Change = fn(&World);
 
 /// Successive changes to a formed cluster of three.

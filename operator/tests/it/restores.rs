@@ -149,3 +149,20 @@ async fn the_restores_of_a_partition_run_in_order_and_only_the_last_offers_an_un
     let last = fleet.catalog.lock().operations.last_restore.clone();
     assert!(last.starts_with("c@"), "{last}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_ends_with_the_outcome_of_the_switch_to_the_cluster_s_application() {
+    let fleet = with_tenant().await;
+    fleet.catalog.lock().operations.is_switching = true;
+    declare(&fleet, json!({}));
+    assert_eq!(summary(&fleet).await, "Swapping Restoring");
+    let warning = "its data needs migration 'to-cents'";
+    {
+        let operations = &mut fleet.catalog.lock().operations;
+        operations.is_switching = false;
+        operations.warnings.push(warning.to_owned());
+    }
+    assert_eq!(summary(&fleet).await, "Completed AsDesired");
+    let status = fleet.world.api.get(KEY).unwrap()["status"].take();
+    assert_eq!(status["warnings"], json!([warning]));
+}

@@ -376,7 +376,8 @@ impl AdminApi for Fake {
         Ok(Deployed {
             hash: hash(&call.source),
             changed: true,
-            changes: Vec::new(),
+            // A bundle of the form `warning: …` is its own warning.
+            changes: vec!["changes code only".to_owned(), call.source.clone()],
         })
     }
 }

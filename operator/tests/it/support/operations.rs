@@ -35,6 +35,10 @@ pub struct Operations {
     pub last_restore: String,
     /// Restores fail while this is set.
     pub store_is_down: bool,
+    /// Whether a restored partition is on its way to the cluster's application.
+    pub is_switching: bool,
+    /// The warnings of a restore.
+    pub warnings: Vec<String>,
 }
 
 fn groups(first: &Fake) -> Vec<Fake> {
@@ -170,6 +174,7 @@ impl Catalog {
         Ok(json!({
             "name": name, "id": id, "phase": next.replace("discarded", "completed"), "changed": effect.is_some(),
             "undoable": next == "completed", "doneBytes": 0, "totalBytes": 0,
+            "switching": self.operations.is_switching, "warnings": self.operations.warnings,
             "error": (next == "failed").then_some("it is outside the recoverable window"),
         }))
     }
