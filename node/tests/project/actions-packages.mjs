@@ -87,3 +87,37 @@ await test("libraries", async (t) => {
     assert.deepEqual(await app.client.action("verifyRemotely", { token: signed[0], url: "https://issuer.invalid/jwks" }), { sub: "ann" });
   });
 });
+
+await test("the first example of the guides", async (t) => {
+  /** Runs a page's example, with a query for one of its tables. */
+  async function run(page, table, variables) {
+    const [, code] = source(`../../../docs/guide/${page}.md`).match(/```js\n(.*?)```/s);
+    const rows = `import { query } from "@flower/sdk";\nexport const rows = query((db) => db.${table}.all());`;
+    const { path } = project(t, { "app.js": `${code}${rows}` });
+    const app = await start(path("app.js"), { variables });
+    t.after(app.stop);
+    return { app, require: createRequire(path("app.js")) };
+  }
+
+  await t.test("to actions retries a mail under one key", async () => {
+    const { app } = await run("actions", "invitations", { MAIL_API_KEY: "test" });
+    const keys = [];
+    app.mockFetch((request) => Response.json({ id: "m1" }, { status: keys.push(request.headers.get("idempotency-key")) === 1 ? 503 : 200 }));
+    await app.client.mutate("invite", { email: "ann@example.com" });
+    await app.advance(1_000);
+    assert.deepEqual(keys, [keys[0], keys[0]]);
+    assert.equal((await app.client.query("rows"))[0].messageId, "m1");
+  });
+
+  await t.test("to endpoints records a payment once, even after its key has expired", async () => {
+    const { app, require } = await run("endpoints", "payments", { STRIPE_KEY: "sk_test_mock", STRIPE_WEBHOOK_SECRET: "whsec_mock" });
+    const { webhooks } = new (require("stripe"))("unused");
+    for (const id of ["evt_1", "evt_1", "evt_2"]) {
+      const payload = JSON.stringify({ id, type: "payment_intent.succeeded", data: { object: { id: "pi_1", amount: 500 } } });
+      const signature = webhooks.generateTestHeaderString({ payload, secret: "whsec_mock", timestamp: Math.floor(app.now / 1_000) });
+      assert.equal((await app.endpoint("stripe", { method: "POST", headers: { "stripe-signature": signature }, body: payload })).status, 200);
+      await app.advance(48 * 3_600_000);
+    }
+    assert.deepEqual((await app.client.query("rows")).map(({ amount }) => amount), [500]);
+  });
+});

@@ -11,7 +11,7 @@ const issues = table(
     priority: t.int().optional().renamedFrom("rank"),
     status: t.oneOf("open", "closed"),
   },
-  { indexes: { byText: { search: { title: 3 }, on: ["project"] }, byStatus: ["status"] } },
+  { indexes: { byText: { tokenizer: 2, search: { title: 3 }, on: ["project"] }, byStatus: ["status"] } },
 );
 
 declare module "@flower/sdk" {
