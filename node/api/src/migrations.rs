@@ -7,9 +7,8 @@ use serde_json::Value;
 pub const MAX_MIGRATIONS: usize = 256;
 /// The [`Progress::until`] of a migration that a partition has yet to start. It is above all ids.
 pub const NOT_STARTED: &str = "~";
-/// `GET`: the names of the cluster's past migrations that a partition's data needs, although it runs
-/// the cluster's bundle, which does not declare them.
-pub const MISSING_PATH: &str = "/v1/admin/migrations/missing";
+/// `GET`: the [`Gaps`] in the replay of the cluster's migrations on a partition's data.
+pub const GAPS_PATH: &str = "/v1/admin/migrations/gaps";
 /// `GET`: the [`Status`] of each of a partition's migrations, in order.
 pub const STATUS_PATH: &str = "/v1/admin/migrations";
 /// `POST`: a [`DryRun`] in a partition; the response is a [`DryRunPage`].
@@ -55,6 +54,43 @@ pub struct Status {
     /// Its progress.
     #[serde(flatten)]
     pub progress: Progress,
+}
+
+/// The migrations that cannot give a partition's older data the result that they gave the others.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Gaps {
+    /// Once it runs the cluster's bundle: those that its data needs, but that were removed.
+    pub missing: Vec<String>,
+    /// Before it does: those that it will start, but whose original order is not known.
+    pub unordered: Vec<String>,
+}
+
+impl Gaps {
+    /// Says that a partition's data needs migrations that the application lacks.
+    pub fn explain_missing(names: &[impl AsRef<str>]) -> String {
+        let names = Vec::from_iter(names.iter().map(AsRef::as_ref));
+        let (noun, pronoun) = match names.len() {
+            1 => ("migration", "it"),
+            _ => ("migrations", "them"),
+        };
+        format!(
+            "its data needs {noun} '{}', which the application does not declare. Deploy the application \
+             with {pronoun}; to skip a migration, declare it with a function that returns nothing",
+            names.join("', '")
+        )
+    }
+
+    /// The warning for migrations whose order is not known, if there are any.
+    pub fn explain_unordered(names: &[String]) -> Option<String> {
+        (!names.is_empty()).then(|| {
+            format!(
+                "an earlier release deployed the migrations '{}', and they now run as if deployed \
+                 together, so each skips the rows that another inserts; check the result",
+                names.join("', '")
+            )
+        })
+    }
 }
 
 /// Evaluates the migrations that a bundle would run, without writing.

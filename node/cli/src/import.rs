@@ -82,12 +82,15 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     let (client, at, partition) = (&sender.client, &sender.at, args.at.partition());
     let before = client.deployment(at).await.ok().flatten();
     sender.send_all(&args.file, file, &whole).await?;
+    let unordered = application::unordered_migrations(client, at).await;
+    sender.step(&Step::Finish(whole.end.counts), "").await?;
     sender.bar.finish_and_clear();
     let warning = if partition == PartitionId::ROOT {
         application::after_root_import(client, at, before.map(|active| active.hash)).await
     } else {
         let switch = application::after_named_import(client, at, &partition, sender.retry_limit);
-        progress::showing("deploying the cluster's application", switch).await
+        let warning = progress::showing("deploying the cluster's application", switch).await;
+        application::join(warning, unordered)
     };
     if let Some(warning) = &warning {
         print::complain(format_args!("warning: {warning}"));
@@ -173,6 +176,7 @@ struct Page {
 }
 
 impl Sender {
+    /// Runs all steps but the last.
     async fn send_all(&self, path: &Path, file: File, whole: &Whole) -> Result<(), Failure> {
         let unread =
             |e: std::io::Error| Failure::here(format!("cannot read {}: {e}", path.display()));
@@ -215,7 +219,6 @@ impl Sender {
         }
         done = self.flush(&mut page, done).await?;
         self.build(done).await?;
-        self.step(&Step::Finish(whole.end.counts), "").await?;
         Ok(())
     }
 

@@ -6,12 +6,10 @@ use std::time::{Duration, Instant};
 use flower_api::{
     PartitionId,
     admin::{AdminError, Endpoint},
-    migrations::MISSING_PATH,
+    migrations::{GAPS_PATH, Gaps},
     partitions::{PartitionList, path},
     transport::{AdminRequest, AdminTransport, Patience},
 };
-
-use flower_engine::partition::catch_up::explain_missing;
 
 use super::PAUSE;
 use crate::admin_client::AdminClient;
@@ -73,18 +71,33 @@ pub(super) async fn after_root_import(
     });
     let missing = missing_migrations(client, at).await;
     let missing = missing.map(|why| format!("the export is older than the cluster, so {why}"));
-    let warnings = Vec::from_iter(replaced.into_iter().chain(missing));
+    join(replaced, missing)
+}
+
+/// Combines two warnings.
+pub(super) fn join(first: Option<String>, second: Option<String>) -> Option<String> {
+    let warnings = Vec::from_iter(first.into_iter().chain(second));
     (!warnings.is_empty()).then(|| warnings.join(". Also, "))
 }
 
-/// Names the migrations that the partition's data needs. An older release cannot tell.
 async fn missing_migrations(client: &AdminClient, at: &Endpoint) -> Option<String> {
+    let names = gaps(client, at).await?.missing;
+    (!names.is_empty()).then(|| Gaps::explain_missing(&names))
+}
+
+/// Says if a named partition will replay migrations whose order is not known. It must still be
+/// importing.
+pub(super) async fn unordered_migrations(client: &AdminClient, at: &Endpoint) -> Option<String> {
+    Gaps::explain_unordered(&gaps(client, at).await?.unordered)
+}
+
+/// `None` from an older release.
+async fn gaps(client: &AdminClient, at: &Endpoint) -> Option<Gaps> {
     let request = AdminRequest {
         patience: Patience::Long,
-        ..AdminRequest::get(MISSING_PATH)
+        ..AdminRequest::get(GAPS_PATH)
     };
-    let names: Vec<String> = client.exchange(at, request).await.ok()?.decoded(at).ok()?;
-    (!names.is_empty()).then(|| explain_missing(names.iter().map(String::as_str)))
+    client.exchange(at, request).await.ok()?.decoded(at).ok()
 }
 
 async fn list(client: &AdminClient, at: &Endpoint) -> Result<PartitionList, AdminError> {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use flower_api::{
     Revision,
     features::FeatureLevel,
-    migrations::{Migration, NOT_STARTED, Progress, Status},
+    migrations::{Gaps, Migration, NOT_STARTED, Progress, Status},
 };
 
 use super::{canary, catalog, catalog::List, rollout::record_failure};
@@ -80,9 +80,8 @@ impl CatchUp<'_> {
         let missing = backlog.missing(&self.target.manifest);
         // A rename loses nothing, so it may run although the application has dropped it.
         if missing.iter().any(|one| !is_rename(&one.name)) {
-            return Ok(Decision::Refuse(explain_missing(
-                missing.iter().map(|one| &*one.name),
-            )));
+            let names = Vec::from_iter(missing.iter().map(|one| &one.name));
+            return Ok(Decision::Refuse(Gaps::explain_missing(&names)));
         }
         let is_dropped = |one: &&Status| !declares(&self.target.manifest, &one.migration.name);
         let dropped = backlog.running.iter().filter(is_dropped);
@@ -90,7 +89,7 @@ impl CatchUp<'_> {
         let dropped = Vec::from_iter(dropped.map(|one| &*one.name));
         let direct = match dropped.is_empty() {
             true => self.plan(self.target)?,
-            false => Decision::Refuse(explain_missing(dropped.into_iter())),
+            false => Decision::Refuse(Gaps::explain_missing(&dropped)),
         };
         if matches!(&direct, Decision::Deploy(planned) if !self.validates_rows(planned)?) {
             return Ok(direct);
@@ -157,20 +156,6 @@ impl CatchUp<'_> {
         }
         Ok(None)
     }
-}
-
-/// Says that a partition's data needs migrations that the application lacks.
-pub fn explain_missing<'a>(names: impl Iterator<Item = &'a str>) -> String {
-    let names = Vec::from_iter(names);
-    let (noun, pronoun) = match names.len() {
-        1 => ("migration", "it"),
-        _ => ("migrations", "them"),
-    };
-    format!(
-        "its data needs {noun} '{}', which the application does not declare. Deploy the application \
-         with {pronoun}; to skip a migration, declare it with a function that returns nothing",
-        names.join("', '")
-    )
 }
 
 /// Starts or continues a partition's catch-up after a patch over its view, by adding to the `extra`
@@ -252,34 +237,31 @@ pub fn missing_migrations(
     Ok(missing.into_iter().map(|one| one.name.clone()).collect())
 }
 
-/// A warning if an `archived` partition will start migrations whose original order is not known.
+/// The migrations that the data in `view` has yet to run, if there are several whose original order is
+/// not known.
 ///
 /// # Errors
 /// If the state cannot be read.
-pub fn order_warning(group: &dyn View, archived: &dyn View) -> Result<Option<String>, ViewError> {
-    let Some((active, target)) = deploy::current(archived)?.zip(cluster_bundle(group)?) else {
-        return Ok(None);
+pub fn unordered_migrations(group: &dyn View, view: &dyn View) -> Result<Vec<String>, ViewError> {
+    let bundles = deploy::current(view)?.zip(cluster_bundle(group)?);
+    let Some((active, target)) = bundles.filter(|(active, target)| active.hash != target.hash)
+    else {
+        return Ok(Vec::new());
     };
     let history = MigrationHistory::of_group(group)?;
-    let backlog = Backlog::of(archived, &active, &history)?;
+    let backlog = Backlog::of(view, &active, &history)?;
     let mut names = Vec::new();
     for (Migration { name, .. }, past) in history.migrations().filter(|_| !backlog.is_empty()) {
         // Even one whose table is empty counts, because another may fill that.
-        let is_finished = match migrations::read(archived, name)? {
+        let is_finished = match migrations::read(view, name)? {
             Some(progress) => progress.until.is_none(),
             None => declares(&active.manifest, name),
         };
         if past.inferred && !is_finished && !is_rename(name) && declares(&target.manifest, name) {
-            names.push(name.as_str());
+            names.push(name.clone());
         }
     }
-    Ok((names.len() > 1).then(|| {
-        format!(
-            "an earlier release deployed the migrations '{}', and they now run as if deployed \
-             together, so each skips the rows that another inserts; check the result",
-            names.join("', '")
-        )
-    }))
+    Ok(if names.len() > 1 { names } else { Vec::new() })
 }
 
 fn cluster_bundle(group: &dyn View) -> Result<Option<Arc<Deployment>>, ViewError> {

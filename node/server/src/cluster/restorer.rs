@@ -9,6 +9,7 @@ use bytes::Bytes;
 use flower_api::{
     PartitionId, admin,
     backup::{Job, Phase},
+    migrations::Gaps,
     partitions::{PartitionRestore, RestorePartition, RestorePhase, RestoreReport},
     wire::{self, Problem, ReadClass},
 };
@@ -279,7 +280,8 @@ impl Restorer {
         let check = move || {
             let archived = name.within(from.state.view());
             let mut warnings = check_timers(&archived, &omitted, now_ms)?;
-            warnings.extend(catch_up::order_warning(&*live, &archived)?);
+            let unordered = catch_up::unordered_migrations(&*live, &archived)?;
+            warnings.extend(Gaps::explain_unordered(&unordered));
             anyhow::Ok(warnings)
         };
         let mut warnings = env.run_on(LaneId::Backup, check).await??;
@@ -411,7 +413,7 @@ fn describe_application(
         )),
         (false, _) => {
             let missing = catch_up::missing_migrations(group, partition)?;
-            let why = catch_up::explain_missing(missing.iter().map(String::as_str));
+            let why = Gaps::explain_missing(&missing);
             (!missing.is_empty()).then(|| {
                 format!("partition '{partition}' runs the cluster's application, but {why}")
             })

@@ -2,7 +2,7 @@
 
 use flower_api::{
     Revision,
-    migrations::{DryRun, DryRunPage, Status},
+    migrations::{DryRun, DryRunPage, Gaps, Status},
     wire::{Problem, ReadClass},
 };
 use flower_engine::{CallError, Deadline, Stamp, admin::dry_run, partition::catch_up};
@@ -27,16 +27,17 @@ impl Tenant<'_> {
             .stored(catch_up::statuses(&*group, &self.partition))
     }
 
-    pub(crate) async fn missing_migrations(
-        &self,
-        deadline: Mono,
-    ) -> Result<Vec<String>, Box<Problem>> {
+    pub(crate) async fn migration_gaps(&self, deadline: Mono) -> Result<Gaps, Box<Problem>> {
         let reader = &self.group.reader;
         let group = reader
             .view_of(&self.partition, ReadClass::Fresh, deadline)
             .await?;
-        self.group
-            .stored(catch_up::missing_migrations(&*group, &self.partition))
+        let missing = catch_up::missing_migrations(&*group, &self.partition);
+        let unordered = catch_up::unordered_migrations(&*group, &self.partition.within(&*group));
+        Ok(Gaps {
+            missing: self.group.stored(missing)?,
+            unordered: self.group.stored(unordered)?,
+        })
     }
 
     pub(crate) async fn dry_run(

@@ -20,7 +20,7 @@ use axum::{
 use flower_api::{
     admin::{Deploy, Done, path},
     backup,
-    migrations::{DRY_RUN_PATH, MISSING_PATH, STATUS_PATH},
+    migrations::{DRY_RUN_PATH, GAPS_PATH, STATUS_PATH},
     partitions::path::{GROUPS, SHRINK, START_CANARIES, scoped},
     report::Report,
     wire::{Problem, code, header},
@@ -106,7 +106,7 @@ fn routed(front: &Front) -> Router<Front> {
         (path::EXPORT, get(exports::export)),
         (path::IMPORT, post(exports::import)),
         (STATUS_PATH, get(migrations::status)),
-        (MISSING_PATH, get(migrations::missing)),
+        (GAPS_PATH, get(migrations::gaps)),
         (DRY_RUN_PATH, post(migrations::dry_run)),
         (path::JOBS, get(jobs::summaries)),
         (path::JOBS_LIST, post(jobs::list)),

@@ -20,11 +20,11 @@ pub(super) async fn status(State(front): State<Front>, request: Request) -> Resp
     .await
 }
 
-pub(super) async fn missing(State(front): State<Front>, request: Request) -> Response {
+pub(super) async fn gaps(State(front): State<Front>, request: Request) -> Response {
     let uri = request.uri().clone();
     answer(front, request, BODY, |front, _, deadline| async move {
         tenant(&*front.node()?, &uri)?
-            .missing_migrations(deadline)
+            .migration_gaps(deadline)
             .await
     })
     .await
