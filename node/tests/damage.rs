@@ -201,6 +201,7 @@ fn a_damaged_file_fails_its_backups_and_the_archive_still_restores() {
         call(&node, "open");
         let (code, text) = at(&node, &["backup", "--name", "bad"]);
         assert!(code != 0 && text.contains("is damaged"), "{text}");
+        assert_ne!(at(&node, &["backup", "status"]).0, 0);
         node.stop();
 
         let mut restored = Node::start(dir.path(), "restored", &[]);

@@ -131,7 +131,8 @@ impl Leader {
     pub fn status(&self) -> BackupStatus {
         let state = self.state.lock();
         let window = state.catalog.windows().pop();
-        let revision = self.archive.consensus.view().revision();
+        let view = self.archive.consensus.view();
+        let revision = view.revision();
         let unarchived_ms = match window {
             Some(window) if window.latest_revision == revision => 0,
             _ => self.now_ms().saturating_sub(state.caught_up_ms).max(1),
@@ -144,6 +145,7 @@ impl Leader {
             &state.log_error,
             &state.maintenance_error,
             &state.probe_error,
+            &view.damage().map(no_snapshot),
         ];
         BackupStatus {
             window,
@@ -238,4 +240,9 @@ impl Leader {
         }
         *slot = error;
     }
+}
+
+/// The error of a leader whose state file has this damage.
+pub(super) fn no_snapshot(why: &str) -> String {
+    format!("cannot take a snapshot, because the leader's state file is damaged: {why}")
 }

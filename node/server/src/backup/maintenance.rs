@@ -12,7 +12,7 @@ use super::{
     download::Damaged,
     format::{self, ChunkWriter, LOG, MANIFESTS, Manifest, PARTS, Pair},
     job::Tracker,
-    leader::Leader,
+    leader::{Leader, no_snapshot},
     plan::Plan,
     store::{Folder, LONG_RETRY, SHORT_RETRY, retrying},
 };
@@ -118,7 +118,7 @@ impl Leader {
         let timeline = archive.timeline().await?.patient();
         let (point, view) = self.current().await?;
         if let Some(why) = view.damage() {
-            bail!("cannot take a snapshot, because the leader's state file is damaged: {why}");
+            bail!(no_snapshot(why));
         }
         let (id, parts) = (point.id(), timeline.child(PARTS));
         let mut manifest = Manifest {
