@@ -10,14 +10,7 @@ mod restores;
 mod scheduled;
 mod steps;
 
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use axum::{body::Body, response::Response};
 use flower_api::{
@@ -92,7 +85,6 @@ pub(crate) struct Actions {
     fetcher: fetch::Fetcher,
     bundles: Mutex<VecDeque<Arc<Deployment>>>,
     random: Mutex<StdRng>,
-    last: AtomicU64,
     retry_mismatches: IntCounter,
 }
 
@@ -113,7 +105,6 @@ impl Actions {
             fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
-            last: AtomicU64::new(0),
             retry_mismatches: metrics.functions.retry_mismatches.clone(),
         });
         if !group.options.write.hold_jobs {
@@ -303,11 +294,11 @@ impl Actions {
         (pending, deadline): (&mut Pending, Mono),
         report: &mut Report,
     ) -> Result<String, Failed> {
-        let (number, mut retained) = (self.last.fetch_add(1, Ordering::Relaxed), Vec::new());
+        let mut retained = Vec::new();
         loop {
             let (bundle, heaps) = (deployment.clone(), self.memory().0);
             let work = move |isolates: &mut Isolates, deadline: &Deadline| {
-                let step = isolates.act((number, &mut run), &bundle, heaps, deadline);
+                let step = isolates.act(&mut run, &bundle, heaps, deadline);
                 (run, step)
             };
             let step;

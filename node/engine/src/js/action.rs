@@ -1,9 +1,9 @@
 //! The state of a running action, which is the list of events that it has received.
 //!
 //! JavaScript is deterministic here, so those events rebuild an action's heap. A waiting action
-//! therefore needs none: its isolate may serve other actions, and replays the events afterwards.
+//! therefore needs none: if its isolate has no room to keep it, the events are replayed.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use flower_api::{
     access::Caller,
@@ -44,6 +44,8 @@ pub struct Start<'a> {
 
 /// An action between its steps.
 pub struct Run {
+    /// Lets an isolate recognize this action, and notice that it is gone.
+    pub(super) identity: Arc<()>,
     pub(super) name: String,
     pub(super) signature: Function,
     pub(super) endpoint: bool,
@@ -145,6 +147,7 @@ impl Run {
         let is_secret = |name: &String| manifest.variables.get(name).is_some_and(|one| one.secret);
         let secrets = variables.iter().filter(|(name, _)| is_secret(name));
         Ok(Self {
+            identity: Arc::default(),
             name: name.to_owned(),
             signature,
             endpoint,

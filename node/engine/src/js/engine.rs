@@ -14,10 +14,10 @@ use rquickjs::{
 use super::{
     BundleError, Stamp, callee, collation, console,
     globals::Globals,
-    heap::{Blocks, Heap},
+    heap::{self, Blocks, Heap},
     host::{self, Slot},
     interrupt::Interrupt,
-    meter::{Meter, Stop},
+    meter::{Account, Meter, Stop},
     plain,
     promises::Promises,
     source_map::SourceMap,
@@ -84,6 +84,19 @@ struct Handles {
     _natives: Vec<Persistent<Function<'static>>>,
 }
 
+/// The state of an action that waits while the engine runs others.
+pub(super) struct Suspended {
+    heap: heap::Suspended,
+    account: Account,
+    random: Option<rand_chacha::ChaCha20Rng>,
+}
+
+impl Suspended {
+    pub fn bytes(&self) -> u64 {
+        (self.heap.bytes() + size_of::<Self>()) as u64
+    }
+}
+
 /// A runtime with one hardened context.
 pub(super) struct Engine {
     // Dropped manually: first the handles, then the context, then the runtime.
@@ -104,7 +117,6 @@ impl Drop for Engine {
     fn drop(&mut self) {
         self.namespace.borrow_mut().take();
         self.meter.promises.release();
-        self.blocks.discard_snapshot();
         // SAFETY: neither is used after this, and each is dropped once.
         unsafe {
             ManuallyDrop::drop(&mut self.handles);
@@ -312,7 +324,7 @@ impl Engine {
         })
     }
 
-    /// Saves the heap for [`Self::reset`], if a copy fits under the heap limit.
+    /// Saves the heap for [`Self::reset`], if that fits under the heap limit.
     pub fn save(&self) {
         self.meter.promises.release();
         self.runtime.run_gc();
@@ -332,6 +344,39 @@ impl Engine {
         // not changed since the snapshot, and through the rejection that was just released. The
         // heap owns Rust memory only through the native functions, which `handles` keeps alive.
         unsafe { self.blocks.restore_snapshot() }
+    }
+
+    /// Sets the running action's state aside, and resets the runtime; `None` without a snapshot.
+    pub fn suspend(&mut self) -> Option<Suspended> {
+        self.meter.promises.release();
+        Some(Suspended {
+            // SAFETY: as in `reset`.
+            heap: unsafe { self.blocks.suspend() }?,
+            account: self.meter.exchange(Account::default()),
+            random: self.globals.random.exchange(None),
+        })
+    }
+
+    /// Returns the runtime to a state that was set aside; false if there is no snapshot.
+    ///
+    /// # Safety
+    /// `suspended` came from this engine.
+    pub unsafe fn resume(&mut self, suspended: Suspended) -> bool {
+        self.meter.promises.release();
+        self.meter.exchange(suspended.account);
+        self.globals.random.exchange(suspended.random);
+        // SAFETY: by the contract, and as in `reset`.
+        unsafe { self.blocks.resume(suspended.heap) }
+    }
+
+    /// The size of the heap after loading.
+    pub fn loaded_bytes(&self) -> u64 {
+        self.blocks.loaded_bytes()
+    }
+
+    /// Brings [`Self::snapshot_bytes`] up to date, as every reset does.
+    pub fn measure_snapshot(&self) {
+        self.blocks.measure_snapshot();
     }
 
     /// The memory held for [`Self::reset`]; `None` if that is no longer possible.

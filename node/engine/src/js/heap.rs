@@ -1,20 +1,27 @@
-//! An isolate's allocator. It wraps the global allocator and lets the [`Meter`] count and deny
-//! allocations. It also tracks every block, so that it can free those that QuickJS leaks after a
-//! failed allocation.
+//! An isolate's allocator, which lets the [`Meter`] count and deny allocations. It takes blocks from
+//! an arena while the bundle loads, and from the global allocator afterwards. It also tracks every
+//! block, so that it can free those that QuickJS leaks after a failed allocation.
 
+mod arena;
+mod mapping;
+mod pages;
 mod snapshot;
 
 use std::{
     alloc::{self, Layout},
     cell::{Cell, RefCell},
-    mem::MaybeUninit,
     ptr,
     rc::Rc,
 };
 
 use rquickjs::allocator::Allocator;
 
+use self::{arena::Arena, mapping::Mapping, pages::SavedPages};
 use super::meter::Meter;
+
+#[cfg(test)]
+pub(super) use pages::UNTRACKED;
+pub(super) use snapshot::Suspended;
 
 /// The header of every block. It has 32 bytes, so that the payload is aligned for any C type.
 #[repr(C, align(16))]
@@ -23,18 +30,7 @@ struct Header {
     next: *mut Header,
     /// The size of the block, including the header.
     whole: usize,
-    state: State,
-}
-
-/// A block's part in the snapshot.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    /// It is not in the snapshot.
-    Plain,
-    /// It is in the snapshot, so it must keep its address and size.
-    Saved,
-    /// It is in the snapshot, but QuickJS has freed it since.
-    Retired,
+    in_arena: bool,
 }
 
 const HEADER: usize = size_of::<Header>();
@@ -44,13 +40,18 @@ const _: () = assert!(HEADER == 32 && ALIGN == 16);
 /// The blocks of a heap.
 pub(super) struct Blocks {
     meter: Rc<Meter>,
-    /// The newest block. Invariant: the list contains all allocated and all retired blocks, with
-    /// the plain ones first.
+    /// The newest block. Invariant: the list contains all live blocks but the saved ones.
     first: Cell<*mut Header>,
-    /// The contents of the saved and retired blocks, in list order.
-    snapshot: RefCell<Option<Box<[MaybeUninit<u8>]>>>,
-    /// Bytes of the snapshot and of the retired blocks.
-    reserved: Cell<usize>,
+    /// Present while the bundle loads. Its blocks are saved afterwards.
+    arena: RefCell<Option<Arena>>,
+    snapshot: RefCell<Option<SavedPages>>,
+    /// The addresses of the arena.
+    range: RefCell<Option<Mapping>>,
+    /// Bytes of the saved blocks, and of those among them that QuickJS has freed since.
+    saved: Cell<usize>,
+    retired: Cell<usize>,
+    /// The size of the heap at which its written pages are next counted.
+    look_at: Cell<u64>,
     failed: Cell<bool>,
 }
 
@@ -71,14 +72,20 @@ impl Heap {
 
 impl Blocks {
     pub fn new(meter: Rc<Meter>) -> Rc<Self> {
-        let first = Cell::new(ptr::null_mut());
-        let failed = Cell::new(false);
+        // Only addresses are reserved. The factor leaves room for the gaps that compiling leaves.
+        let reserved = (4 * meter.heap_limit() as usize).next_multiple_of(1 << 20) + (4 << 20);
+        let range = Mapping::new(reserved, libc::PROT_NONE, None).ok();
         Rc::new(Self {
             meter,
-            first,
+            first: Cell::default(),
+            // SAFETY: the range is new, and `release` frees it last.
+            arena: RefCell::new(range.as_ref().map(|range| unsafe { Arena::new(range) })),
             snapshot: RefCell::default(),
-            reserved: Cell::new(0),
-            failed,
+            range: RefCell::new(range),
+            saved: Cell::new(0),
+            retired: Cell::new(0),
+            look_at: Cell::new(0),
+            failed: Cell::new(false),
         })
     }
 
@@ -93,14 +100,18 @@ impl Blocks {
         pointer
     }
 
-    /// Whether the heap may grow by `more` bytes. The snapshot shares the heap's limit, and is
-    /// discarded when a call needs its memory.
+    /// Whether the heap may grow by `more` bytes.
     fn admit(&self, more: usize) -> bool {
         let admitted = self.meter.admit(more);
-        if admitted && !self.meter.fits(more.saturating_add(self.reserved.get())) {
-            self.discard_snapshot();
+        if admitted {
+            self.yield_memory(more);
         }
         admitted
+    }
+
+    /// Whether the block must keep its address and size.
+    fn is_saved(&self, header: &Header) -> bool {
+        header.in_arena && self.arena.borrow().is_none()
     }
 
     fn make(&self, size: usize, zeroed: bool) -> *mut u8 {
@@ -112,6 +123,11 @@ impl Blocks {
 
     /// `layout` comes from [`layout`].
     fn allocate(&self, layout: Layout, zeroed: bool) -> *mut u8 {
+        let packed = (self.arena.borrow_mut().as_mut()).map(|arena| arena.allocate(layout, zeroed));
+        if let Some(block) = packed.filter(|block| !block.is_null()) {
+            // SAFETY: the block is new, has the layout's size and alignment, and is in no list.
+            return unsafe { self.link(block.cast(), layout.size(), true) };
+        }
         // SAFETY: the layout's size is at least HEADER, so it is not zero.
         let block = unsafe {
             if zeroed {
@@ -124,20 +140,20 @@ impl Blocks {
             return block;
         }
         // SAFETY: the block is new, has the layout's size and alignment, and is in no list.
-        unsafe { self.link(block.cast(), layout.size()) }
+        unsafe { self.link(block.cast(), layout.size(), false) }
     }
 
     /// Adds a block to the list and returns its payload.
     ///
     /// # Safety
     /// `block` has `whole` (at least `HEADER`) bytes, is aligned to `ALIGN`, and is in no list.
-    unsafe fn link(&self, block: *mut Header, whole: usize) -> *mut u8 {
+    unsafe fn link(&self, block: *mut Header, whole: usize, in_arena: bool) -> *mut u8 {
         self.meter.allocated(whole);
         let header = Header {
             previous: ptr::null_mut(),
             next: self.first.get(),
             whole,
-            state: State::Plain,
+            in_arena,
         };
         // SAFETY: by the contract, the header fits at `block` and the payload is within the block.
         // By the list invariant, `first` is null or a live block.
@@ -154,35 +170,40 @@ impl Blocks {
     /// Resizes a block. On failure, returns null and leaves the block unchanged.
     ///
     /// # Safety
-    /// `pointer` came from [`Blocks::link`], and its block is in the list.
+    /// `pointer` came from [`Blocks::link`], and its block is live.
     unsafe fn resize(&self, pointer: *mut u8, new_size: usize) -> *mut u8 {
         let Some(new) = layout(new_size) else {
             return ptr::null_mut();
         };
-        // SAFETY: by the contract, the block is in the list. It is unlinked while it may move, and
-        // the surviving block is then linked with its size. `new.size()` is not zero and does not
-        // overflow.
+        // SAFETY: by the contract, the block is saved or in the list. It is unlinked while it may
+        // move, and the surviving block is then linked with its size. `new.size()` is not zero and
+        // does not overflow.
         unsafe {
             let block = block_of(pointer);
-            let whole = (*block).whole;
+            let Header {
+                whole, in_arena, ..
+            } = *block;
             if new.size() > whole && !self.admit(new.size() - whole) {
                 return ptr::null_mut();
             }
-            if (*block).state == State::Saved {
+            if self.is_saved(&*block) {
                 let copy = self.allocate(new, false);
                 if !copy.is_null() {
                     ptr::copy_nonoverlapping(pointer, copy, whole.min(new.size()) - HEADER);
-                    self.retire(block);
+                    self.retire(whole);
                 }
                 return copy;
             }
             let old = self.unlink(block);
-            let moved = alloc::realloc(block.cast(), old, new.size());
+            let moved = match self.arena.borrow_mut().as_mut().filter(|_| in_arena) {
+                Some(arena) => arena.resize(block.cast(), old, new.size()),
+                None => alloc::realloc(block.cast(), old, new.size()),
+            };
             if moved.is_null() {
-                self.link(block, whole);
+                self.link(block, whole, in_arena);
                 return ptr::null_mut();
             }
-            self.link(moved.cast(), new.size())
+            self.link(moved.cast(), new.size(), in_arena)
         }
     }
 
@@ -198,7 +219,7 @@ impl Blocks {
                 previous,
                 next,
                 whole,
-                state,
+                ..
             } = block.read();
             if previous.is_null() {
                 self.first.set(next);
@@ -208,20 +229,24 @@ impl Blocks {
             if !next.is_null() {
                 (*next).previous = previous;
             }
-            if state != State::Retired {
-                self.meter.freed(whole);
-            }
+            self.meter.freed(whole);
             Layout::from_size_align_unchecked(whole, ALIGN)
         }
     }
 
-    /// Returns a block to the global allocator.
+    /// Returns a block to its allocator.
     ///
     /// # Safety
     /// `block` is in this list, and nothing uses it any more.
     unsafe fn free(&self, block: *mut Header) {
         // SAFETY: by the contract; `unlink` returns the layout that the block was allocated with.
-        unsafe { alloc::dealloc(block.cast(), self.unlink(block)) }
+        unsafe {
+            let (in_arena, layout) = ((*block).in_arena, self.unlink(block));
+            match self.arena.borrow_mut().as_mut().filter(|_| in_arena) {
+                Some(arena) => arena.free(block.cast(), layout),
+                None => alloc::dealloc(block.cast(), layout),
+            }
+        }
     }
 }
 
@@ -240,11 +265,14 @@ impl Blocks {
     /// # Safety
     /// Nothing uses any of them any more.
     pub unsafe fn release(&self) {
-        self.discard_snapshot();
         while !self.first.get().is_null() {
             // SAFETY: by the invariant the block is in the list, and by the contract it is unused.
             unsafe { self.free(self.first.get()) }
         }
+        self.meter.freed(self.saved.take() - self.retired.take());
+        self.arena.take();
+        self.snapshot.take();
+        self.range.take();
     }
 }
 
@@ -255,7 +283,7 @@ impl Drop for Heap {
     }
 }
 
-// SAFETY: blocks come from the global allocator, are aligned to `ALIGN` (16), and have at least the
+// SAFETY: blocks are aligned to `ALIGN` (16), and have at least the
 // requested size after the header. `usable_size` reads that size from the header.
 unsafe impl Allocator for Heap {
     fn alloc(&mut self, size: usize) -> *mut u8 {
@@ -269,18 +297,18 @@ unsafe impl Allocator for Heap {
     }
 
     unsafe fn dealloc(&mut self, pointer: *mut u8) {
-        // SAFETY: the caller passes a pointer from this allocator, so its block is in the list.
+        // SAFETY: the caller passes a pointer from this allocator, so its block is live.
         unsafe {
             let block = block_of(pointer);
-            match (*block).state {
-                State::Plain => self.0.free(block),
-                _ => self.0.retire(block),
+            match self.0.is_saved(&*block) {
+                true => self.0.retire((*block).whole),
+                false => self.0.free(block),
             }
         }
     }
 
     unsafe fn realloc(&mut self, pointer: *mut u8, new_size: usize) -> *mut u8 {
-        // SAFETY: the caller passes a pointer from this allocator, so its block is in the list.
+        // SAFETY: the caller passes a pointer from this allocator, so its block is live.
         self.0
             .track_failure(unsafe { self.0.resize(pointer, new_size) })
     }

@@ -4,6 +4,7 @@
 mod actions;
 mod owner;
 mod timers;
+mod waiting;
 
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
@@ -45,6 +46,8 @@ use owner::Owner;
 const LARGEST_BUNDLE: u64 = 2 * limits::BUNDLE_BYTES;
 /// Calls after which an isolate is replaced. Reloading delays the queued calls by milliseconds.
 const MOST_CALLS: u32 = 100_000;
+/// Calls after which the memory of an isolate is measured, even without a reset.
+const MEASURE_EVERY: u32 = 256;
 
 /// A QuickJS runtime for one deployment. It is not `Send`, and its thread needs a stack of at least
 /// four times `Limits::stack_bytes`. Module state may persist between calls, but is reset whenever
@@ -62,6 +65,7 @@ pub struct Isolate {
     caller: Caller,
     /// The owner of the module state; `None` until the first call.
     owner: Option<Owner>,
+    waiting: waiting::Actions,
     spent: bool,
     thrown: Option<String>,
     failed_reads: Option<ReadSet>,
@@ -94,6 +98,7 @@ impl Isolate {
             wall_ms: None,
             caller: Caller::Service,
             owner: None,
+            waiting: waiting::Actions::default(),
             spent: false,
             thrown: None,
             failed_reads: None,
@@ -314,6 +319,9 @@ impl Isolate {
         }));
         self.meter.begin(&limits, deadline);
         self.calls += 1;
+        if self.calls.is_multiple_of(MEASURE_EVERY) {
+            self.engine.measure_snapshot();
+        }
         let outcome = act(&self.engine);
         let running = self.slot.borrow_mut().take();
         self.rows_read = running
@@ -389,9 +397,12 @@ impl Isolate {
     /// Whether this isolate must be replaced: it has served 100,000 calls, ran out of memory, was
     /// interrupted, has pending promise jobs, or retains too much memory.
     pub fn must_recycle(&self) -> bool {
+        let (limit, loaded) = (self.limits.heap_bytes, self.engine.loaded_bytes());
+        // A large bundle may still retain a quarter of what it leaves free.
+        let retained = (limit / 2).max(loaded + limit.saturating_sub(loaded) / 4);
         self.spent
             || self.calls >= MOST_CALLS
-            || self.heap_bytes() > self.limits.heap_bytes / 2
+            || self.heap_bytes() > retained
             || self.engine.snapshot_bytes().is_none()
     }
 

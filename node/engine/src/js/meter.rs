@@ -31,6 +31,13 @@ pub(super) enum Stop {
     Cell,
 }
 
+/// What an action has used so far.
+#[derive(Default)]
+pub(super) struct Account {
+    operations: u64,
+    console: Vec<Line>,
+}
+
 /// The resource usage and limits of an isolate.
 #[derive(Debug)]
 pub(super) struct Meter {
@@ -101,6 +108,14 @@ impl Meter {
     /// Continues an evaluation under a new deadline.
     pub fn resume(&self, deadline: &Deadline) {
         *self.deadline.borrow_mut() = deadline.clone();
+    }
+
+    /// Exchanges the gas and the console output of an action that waits for those of another.
+    pub fn exchange(&self, other: Account) -> Account {
+        Account {
+            operations: self.operations.replace(other.operations),
+            console: self.console.replace(other.console),
+        }
     }
 
     /// Counts operations and returns whether the script must stop.
@@ -208,6 +223,10 @@ impl Meter {
 
     pub fn freed(&self, bytes: usize) {
         self.heap.set(self.heap.get().saturating_sub(bytes as u64));
+    }
+
+    pub fn heap_limit(&self) -> u64 {
+        self.heap_limit
     }
 
     pub fn heap(&self) -> u64 {

@@ -13,6 +13,7 @@ mod owners;
 mod refused;
 mod schema;
 mod silent;
+mod waiting;
 
 use std::sync::Arc;
 

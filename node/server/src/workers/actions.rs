@@ -50,38 +50,24 @@ impl Workers {
     }
 }
 
-/// Isolates, least recently used first, each with the unfinished action whose state it holds.
+/// One isolate for each bundle, least recently used first.
 #[derive(Default)]
-pub(super) struct Heaps(Vec<(Isolate, Option<u64>)>);
+pub(super) struct Heaps(Vec<Isolate>);
 
 impl Heaps {
     fn bytes(&self) -> u64 {
-        self.0
-            .iter()
-            .map(|(isolate, _)| isolate.memory_bytes())
-            .sum()
+        let each = |isolate: &Isolate| isolate.memory_bytes() + isolate.waiting_bytes();
+        self.0.iter().map(each).sum()
     }
 
-    /// An isolate of the bundle, and whether it holds this action's state. It takes another
-    /// action's only when there is no room for a new one.
-    fn take(&mut self, hash: &str, action: u64, budget: u64) -> Option<(Isolate, bool)> {
-        let find = |wanted: &dyn Fn(Option<u64>) -> bool| {
-            (self.0.iter())
-                .position(|(isolate, holder)| isolate.deployment().hash == hash && wanted(*holder))
-        };
-        let is_full = |at: &usize| {
-            self.0.len() >= MAX_HEAPS || self.bytes() + self.0[*at].0.memory_bytes() > budget
-        };
-        let at = find(&|holder| holder == Some(action))
-            .or_else(|| find(&|holder| holder.is_none()))
-            .or_else(|| find(&|_| true).filter(is_full))?;
-        let (isolate, holder) = self.0.remove(at);
-        Some((isolate, holder == Some(action)))
+    fn take(&mut self, hash: &str) -> Option<Isolate> {
+        let at = (self.0.iter()).position(|isolate| isolate.deployment().hash == hash)?;
+        Some(self.0.remove(at))
     }
 
-    fn keep(&mut self, isolate: Isolate, holder: Option<u64>, budget: u64) {
+    fn keep(&mut self, isolate: Isolate, budget: u64) {
         if !isolate.must_recycle() {
-            self.0.push((isolate, holder));
+            self.0.push(isolate);
         }
         while self.0.len() > 1 && (self.0.len() > MAX_HEAPS || self.bytes() > budget) {
             self.0.remove(0);
@@ -90,21 +76,21 @@ impl Heaps {
 }
 
 impl Isolates {
-    /// Runs the next step of the action with this number. The heaps that are kept afterwards fit in
-    /// `budget` bytes, unless there is only one.
+    /// Runs the next step of an action. The heaps and waiting actions that are kept afterwards fit in
+    /// `budget` bytes, unless that is less than one heap.
     pub(crate) fn act(
         &mut self,
-        (number, run): (u64, &mut Run),
+        run: &mut Run,
         deployment: &Arc<Deployment>,
         budget: u64,
         deadline: &Deadline,
     ) -> Step {
-        let kept = self.actions.take(&deployment.hash, number, budget);
-        match kept.map_or_else(|| self.load(deployment.clone()).map(|new| (new, false)), Ok) {
-            Ok((mut isolate, resumes)) => {
-                let step = isolate.act(run, resumes, deadline);
-                let holder = step.outcome.is_none().then_some(number);
-                self.actions.keep(isolate, holder, budget);
+        let kept = self.actions.take(&deployment.hash);
+        match kept.map_or_else(|| self.load(deployment.clone()), Ok) {
+            Ok(mut isolate) => {
+                let room = budget.saturating_sub(self.actions.bytes() + isolate.memory_bytes());
+                let step = isolate.take_turn(run, room, deadline);
+                self.actions.keep(isolate, budget);
                 step
             }
             Err(error) => Step {

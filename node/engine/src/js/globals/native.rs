@@ -22,6 +22,11 @@ impl Random {
         self.0.replace(Some(ChaCha20Rng::from_seed(entropy)));
     }
 
+    /// Exchanges the generator's state for another.
+    pub fn exchange(&self, other: Option<ChaCha20Rng>) -> Option<ChaCha20Rng> {
+        self.0.replace(other)
+    }
+
     fn bytes(&self, slot: &Slot, meter: &Meter, length: usize) -> Result<Vec<u8>, &'static str> {
         let writes = (slot.borrow().as_ref()).is_some_and(|call| call.transaction.writable);
         if !writes && !meter.in_action.get() {

@@ -1,50 +1,134 @@
-//! A copy of the heap, from which the whole runtime can be restored in place.
+//! The heap of a freshly loaded bundle, from which the whole runtime can be restored in place.
 //!
-//! QuickJS keeps all of its state in these blocks, the runtime's own structure included. Blocks in
-//! the snapshot are never moved or freed while it exists, so copying their contents back makes
-//! every pointer in them valid again.
+//! QuickJS keeps all of its state in its blocks, the runtime's own structure included. Those that
+//! exist after loading are never moved or freed, so restoring their pages and freeing all later
+//! blocks makes every pointer in them valid again.
 
-use std::{iter, ptr};
+use std::{alloc, iter, ptr};
 
-use super::{Blocks, HEADER, Header, State};
+use super::{
+    ALIGN, Blocks, Header,
+    mapping::PAGE,
+    pages::{Difference, SavedPages},
+};
 
-impl Blocks {
-    /// The blocks, newest first. The caller may free the block that it was last given.
-    fn blocks(&self) -> impl Iterator<Item = *mut Header> {
-        let mut next = self.first.get();
-        iter::from_fn(move || {
-            let block = next;
-            // SAFETY: by the list's invariant, a link is null or points to a live block.
-            next = unsafe { block.as_ref() }?.next;
-            Some(block)
-        })
+/// How far a heap that may be short of memory grows between two looks at its written pages.
+const LOOK_EVERY: u64 = 256 << 10;
+
+/// A heap that was set aside: how it differs from the snapshot, and the blocks allocated since.
+pub(in crate::js) struct Suspended {
+    difference: Difference,
+    first: *mut Header,
+    /// The size of those blocks.
+    allocated: usize,
+    retired: usize,
+}
+
+impl Suspended {
+    pub fn bytes(&self) -> usize {
+        self.difference.bytes() + self.allocated
     }
+}
 
-    /// Copies all blocks, unless the copy would exceed the heap limit.
-    pub fn take_snapshot(&self) {
-        self.discard_snapshot();
-        // SAFETY: the blocks are live.
-        let sizes = self
-            .blocks()
-            .map(|block| unsafe { (*block).whole } - HEADER);
-        let size = sizes.sum();
-        if !self.meter.fits(size) {
-            return;
-        }
-        let mut snapshot = Box::<[u8]>::new_uninit_slice(size);
-        let mut to = snapshot.as_mut_ptr().cast::<u8>();
-        for block in self.blocks() {
-            // SAFETY: the block is live, and the snapshot has room for the contents of all blocks.
-            // The copy is untyped, so it may include uninitialized bytes.
+impl Drop for Suspended {
+    fn drop(&mut self) {
+        for block in list(self.first) {
+            // SAFETY: this value owns the blocks, which came from the global allocator.
             unsafe {
-                let size = (*block).whole - HEADER;
-                ptr::copy_nonoverlapping(block.cast::<u8>().add(HEADER), to, size);
-                to = to.add(size);
-                (*block).state = State::Saved;
+                let layout = alloc::Layout::from_size_align_unchecked((*block).whole, ALIGN);
+                alloc::dealloc(block.cast(), layout);
             }
         }
-        self.reserved.set(size);
-        self.snapshot.replace(Some(snapshot));
+    }
+}
+
+/// The blocks of a list. The caller may free the one that it was last given.
+fn list(mut next: *mut Header) -> impl Iterator<Item = *mut Header> {
+    iter::from_fn(move || {
+        let block = next;
+        // SAFETY: by a list's invariant, a link is null or points to a live block.
+        next = unsafe { block.as_ref() }?.next;
+        Some(block)
+    })
+}
+
+impl Blocks {
+    /// Ends the loading, and saves the heap unless that would exceed its limit.
+    pub fn take_snapshot(&self) {
+        let range = self.range.borrow();
+        // SAFETY: the blocks are live.
+        let blocks = || list(self.first.get()).map(|block| (block.addr(), unsafe { &*block }));
+        let is_packed = blocks().all(|(_, header)| header.in_arena);
+        let Some(range) = range
+            .as_ref()
+            .filter(|_| is_packed && self.arena.borrow().is_some())
+        else {
+            return;
+        };
+        let mut used: Vec<usize> = blocks()
+            .map(|(address, header)| (address - range.base.addr(), header.whole))
+            .flat_map(|(start, bytes)| start / *PAGE..(start + bytes).div_ceil(*PAGE))
+            .collect();
+        used.sort_unstable();
+        used.dedup();
+        self.saved
+            .set(blocks().map(|(_, header)| header.whole).sum());
+        self.first.set(ptr::null_mut());
+        self.arena.take();
+        // SAFETY: the pages are those of all live blocks, and the arena allocates no others. The
+        // range is released after the snapshot, and this type stays on its thread.
+        let pages = unsafe { SavedPages::new(range, used) };
+        self.snapshot.replace(pages.ok());
+        self.yield_memory(0);
+    }
+
+    /// The memory that the snapshot adds to the metered heap, with `written` bytes of copied pages.
+    fn overhead(&self, pages: &SavedPages, written: usize) -> usize {
+        pages.saved_bytes() + written + self.retired.get() - self.saved.get()
+    }
+
+    /// Discards the snapshot if the heap needs its memory to grow by `more` bytes. The two share
+    /// one limit.
+    pub(super) fn yield_memory(&self, more: usize) {
+        let mut snapshot = self.snapshot.borrow_mut();
+        let Some(pages) = snapshot.as_mut() else {
+            return;
+        };
+        let fits = |pages: &SavedPages, written| {
+            self.meter
+                .fits(more.saturating_add(self.overhead(pages, written)))
+        };
+        if fits(pages, pages.saved_bytes()) {
+            return;
+        }
+        let heap = self.meter.heap() + more as u64;
+        if heap >= self.look_at.get() {
+            self.look_at.set(heap + LOOK_EVERY);
+            pages.look();
+        }
+        if !fits(pages, pages.written_bytes()) {
+            snapshot.take().into_iter().for_each(SavedPages::discard);
+        }
+    }
+
+    /// Brings [`Self::snapshot_bytes`] up to date.
+    pub fn measure_snapshot(&self) {
+        self.snapshot
+            .borrow_mut()
+            .iter_mut()
+            .for_each(SavedPages::look);
+    }
+
+    /// The memory that the snapshot adds to the heap, if there is one.
+    pub fn snapshot_bytes(&self) -> Option<u64> {
+        let snapshot = self.snapshot.borrow();
+        let pages = snapshot.as_ref()?;
+        Some(self.overhead(pages, pages.written_bytes()) as u64)
+    }
+
+    /// The size of the heap when it was saved.
+    pub fn loaded_bytes(&self) -> u64 {
+        self.saved.get() as u64
     }
 
     /// Frees the newer blocks and overwrites the others; false if there is no snapshot.
@@ -54,63 +138,63 @@ impl Blocks {
     /// No script is running, and everything outside the heap that refers into it, or that it owns,
     /// is as it was when the snapshot was taken.
     pub unsafe fn restore_snapshot(&self) -> bool {
-        let Some(snapshot) = &*self.snapshot.borrow() else {
+        let Some(pages) = &mut *self.snapshot.borrow_mut() else {
             return false;
         };
-        let mut from = snapshot.as_ptr().cast::<u8>();
-        for block in self.blocks() {
-            // SAFETY: the block is live. Nothing in the snapshot refers to a plain block. The other
-            // blocks have the same order and sizes as when they were copied.
-            unsafe {
-                let Header { whole, state, .. } = *block;
-                if state == State::Plain {
-                    self.free(block);
-                    continue;
-                }
-                if state == State::Retired {
-                    self.meter.allocated(whole);
-                    (*block).state = State::Saved;
-                }
-                ptr::copy_nonoverlapping(from, block.cast::<u8>().add(HEADER), whole - HEADER);
-                from = from.add(whole - HEADER);
-            }
+        for block in list(self.first.get()) {
+            // SAFETY: the block is live, and nothing in the snapshot refers to it.
+            unsafe { self.free(block) };
         }
-        self.reserved.set(snapshot.len());
+        self.meter.allocated(self.retired.take());
+        self.look_at.set(self.meter.heap() + LOOK_EVERY);
+        // Half of the free memory is left to the next call.
+        let free = (self.meter.heap_limit() as usize).saturating_sub(pages.saved_bytes());
+        // SAFETY: by the contract.
+        unsafe { pages.restore(free / 2) };
         true
     }
 
-    /// Frees the snapshot, and the blocks that only it refers to.
-    pub fn discard_snapshot(&self) {
-        if self.snapshot.take().is_none() {
-            return;
-        }
-        self.reserved.set(0);
-        for block in self.blocks() {
-            // SAFETY: the block is live, and QuickJS no longer uses a retired one.
-            unsafe {
-                match (*block).state {
-                    State::Retired => self.free(block),
-                    _ => (*block).state = State::Plain,
-                }
-            }
-        }
-    }
-
-    /// The memory that the snapshot holds, if there is one.
-    pub fn snapshot_bytes(&self) -> Option<u64> {
-        let exists = self.snapshot.borrow().is_some();
-        exists.then(|| self.reserved.get() as u64)
-    }
-
-    /// Keeps a block that QuickJS has freed, for the next restore.
+    /// Sets the heap's state aside, and restores the snapshot; `None` if there is none.
     ///
     /// # Safety
-    /// `block` is a saved block of this list.
-    pub(super) unsafe fn retire(&self, block: *mut Header) {
+    /// As for [`Self::restore_snapshot`].
+    pub unsafe fn suspend(&self) -> Option<Suspended> {
+        let difference = self.snapshot.borrow_mut().as_mut()?.difference();
+        let retired = self.retired.get();
+        let suspended = Suspended {
+            difference,
+            first: self.first.replace(ptr::null_mut()),
+            allocated: self.meter.heap() as usize + retired - self.saved.get(),
+            retired,
+        };
+        self.meter.freed(suspended.allocated);
         // SAFETY: by the contract.
-        let header = unsafe { &mut *block };
-        header.state = State::Retired;
-        self.meter.freed(header.whole);
-        self.reserved.set(self.reserved.get() + header.whole);
+        unsafe { self.restore_snapshot() }.then_some(suspended)
+    }
+
+    /// Replaces the heap's state with one that was set aside; false if the snapshot is gone.
+    ///
+    /// # Safety
+    /// As for [`Self::restore_snapshot`], and `suspended` came from this heap.
+    pub unsafe fn resume(&self, mut suspended: Suspended) -> bool {
+        // SAFETY: by the contract.
+        if !unsafe { self.restore_snapshot() } {
+            return false;
+        }
+        for pages in self.snapshot.borrow().iter() {
+            // SAFETY: by the contract, and the heap has just been restored.
+            unsafe { pages.apply(&suspended.difference) };
+        }
+        self.first.set(std::mem::take(&mut suspended.first));
+        self.retired.set(suspended.retired);
+        self.meter.allocated(suspended.allocated);
+        self.meter.freed(suspended.retired);
+        true
+    }
+
+    /// Accounts for a saved block that QuickJS has freed. It stays for the next restore.
+    pub(super) fn retire(&self, whole: usize) {
+        self.meter.freed(whole);
+        self.retired.set(self.retired.get() + whole);
     }
 }

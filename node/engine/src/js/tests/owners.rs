@@ -10,6 +10,7 @@ use super::{World, world, world_with};
 use crate::{
     Isolate, Limits, PatchBuilder, Space,
     data::{key::meta, partition::Partition},
+    js::heap::UNTRACKED,
 };
 
 /// `step` returns all state, then changes one part of it. The parts cover the ways to hold state,
@@ -140,13 +141,42 @@ fn the_snapshot_yields_its_memory_to_a_call_and_the_isolate_is_then_replaced() {
     assert!(problem.detail.contains("cannot be reset"), "{problem}");
 }
 
+/// [`APP`] with about `mib` MiB of objects that no call changes.
+fn with_library(mib: usize) -> String {
+    let items = mib << 10;
+    format!(
+        "{APP} const library = Array.from({{ length: {items} }}, () => new Uint8Array(900).fill(1));
+         export const size = mutation({{}}, () => library.length);"
+    )
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_large_bundle_shares_its_pages_with_the_snapshot_and_is_not_reloaded() {
+    let limits = Limits {
+        heap_bytes: 8 << 20,
+        ..Limits::default()
+    };
+    let mut world = world_with(&with_library(4), limits);
+    assert!(world.isolate.heap_bytes() > limits.heap_bytes / 2);
+    for n in 0..2_500 {
+        let caller = user(&n.to_string());
+        assert!(!sees_secret(&mut world, "_", &caller));
+        assert!(!world.isolate.must_recycle(), "after {n} calls");
+    }
+    let extra = world.isolate.memory_bytes() - world.isolate.heap_bytes();
+    assert!(extra < 1 << 20, "{extra}");
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(8))]
+    #![proptest_config(ProptestConfig::with_cases(12))]
 
     #[test]
     fn a_reset_isolate_behaves_like_a_freshly_loaded_one(
         owners in prop::collection::vec(prop::collection::vec((0..CHANGES, 0..400_u32), 1..12), 8),
+        untracked: bool,
     ) {
+        UNTRACKED.set(untracked);
         let (mut reused, mut fresh) = (world(APP), world(APP));
         for (owner, calls) in owners.into_iter().enumerate() {
             fresh.isolate = Isolate::new(fresh.deployment.clone(), &Limits::default()).unwrap();

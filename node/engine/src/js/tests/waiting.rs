@@ -1,0 +1,133 @@
+//! Actions that take turns in one isolate behave as if each had its own.
+
+use flower_api::access::Caller;
+use proptest::prelude::*;
+use serde_json::{Value, json};
+
+use super::{World, world};
+use crate::{
+    Limits,
+    js::{
+        action::{Run, Start},
+        heap::UNTRACKED,
+    },
+};
+
+/// Changes module state, old blocks and new ones between its waits, and reports all of it.
+const APP: &str = r#"
+import { action } from "@flower/sdk";
+let owner = "none", rows = Array.from({ length: 200 }, (_, id) => ({ id }));
+const seen = new Map();
+export const walk = action({}, async (ctx, { name, waits }) => {
+  const before = owner, trail = [];
+  owner = name;
+  for (let n = 0; n < waits; n++) {
+    rows = rows.slice(7).concat({ id: name.repeat(n) });
+    seen.set(`${name} ${n}`, new Uint8Array(3000 * n));
+    for (let i = 0; i < 300 * n; i++) { const cycle = {}; cycle.self = cycle; }
+    console.log(name, n);
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    trail.push([owner, seen.size, rows.length, rows.at(-1), crypto.randomUUID(), Math.random()]);
+  }
+  return { before, trail };
+});
+"#;
+
+/// An action, with everything that it has produced.
+struct Walker {
+    run: Run,
+    output: Vec<Value>,
+    ended: bool,
+}
+
+impl Walker {
+    fn new(world: &World, number: u8, waits: u8) -> Self {
+        let input = json!({ "name": format!("user {number}"), "waits": waits }).to_string();
+        let start = Start {
+            name: "walk",
+            partition: "_",
+            caller: &Caller::Service,
+            input: &input,
+            endpoint: false,
+            variables: Default::default(),
+            job: None,
+            now_ms: 1,
+            entropy: [number; 32],
+        };
+        Self {
+            run: Run::new(&world.deployment.manifest, &Limits::default(), start).unwrap(),
+            output: Vec::new(),
+            ended: false,
+        }
+    }
+
+    fn step(&mut self, world: &mut World, room: u64) {
+        let step = (world.isolate).take_turn(&mut self.run, room, &world.deadline);
+        for request in &step.requests {
+            (self.run).settle(request["id"].as_u64().unwrap(), Ok(Value::Null), 2);
+        }
+        let lines: Vec<_> = step.console.iter().map(|line| &line.text).collect();
+        self.ended = step.outcome.is_some();
+        let result = step.outcome.map(Result::unwrap);
+        self.output.push(json!([step.requests, lines, result]));
+    }
+}
+
+#[test]
+fn a_waiting_action_is_not_replayed_if_there_is_room() {
+    for (room, replays) in [(u64::MAX, false), (0, true)] {
+        let mut world = world(APP);
+        let [mut first, mut second] = [1, 2].map(|number| Walker::new(&world, number, 1));
+        first.step(&mut world, room);
+        second.step(&mut world, room);
+        assert_eq!(world.isolate.waiting_bytes() == 0, replays);
+        // Only a replay checks this hash.
+        first.run.effects ^= 1;
+        let step = (world.isolate).take_turn(&mut first.run, room, &world.deadline);
+        assert_eq!(step.outcome.unwrap().is_err(), replays);
+    }
+}
+
+#[test]
+fn the_state_of_an_abandoned_action_is_freed() {
+    let mut world = world(APP);
+    let [mut first, mut second, mut third] = [1, 2, 3].map(|number| Walker::new(&world, number, 1));
+    first.step(&mut world, u64::MAX);
+    second.step(&mut world, u64::MAX);
+    assert!(world.isolate.waiting_bytes() > 0);
+    drop((first, second));
+    third.step(&mut world, u64::MAX);
+    assert_eq!(world.isolate.waiting_bytes(), 0);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(12))]
+
+    #[test]
+    fn interleaved_actions_give_the_results_of_separate_ones(
+        turns in prop::collection::vec(0..4_usize, 40),
+        room in prop_oneof![Just(u64::MAX), 0..2_000_000_u64],
+        untracked: bool,
+    ) {
+        UNTRACKED.set(untracked);
+        let mut shared = world(APP);
+        let mut walkers = [0, 1, 2, 3].map(|number| Walker::new(&shared, number, 6));
+        for turn in turns.into_iter().chain((0..28).map(|turn| turn % 4)) {
+            if !walkers[turn].ended {
+                walkers[turn].step(&mut shared, room);
+                prop_assert!(shared.isolate.waiting_bytes() <= room);
+            }
+        }
+        for (number, walker) in (0..).zip(walkers) {
+            let mut own = world(APP);
+            let mut alone = Walker::new(&own, number, 6);
+            while !alone.ended {
+                alone.step(&mut own, 0);
+            }
+            prop_assert_eq!(walker.output, alone.output);
+        }
+        let meter = shared.isolate.meter_handle();
+        drop(shared);
+        prop_assert_eq!(meter.heap(), 0);
+    }
+}
