@@ -3,39 +3,94 @@
 
 use std::time::Duration;
 
-use flower_store::sabotage::{self, Break};
+use flower_api::admin::{AdminApi, Deploy};
+use flower_store::sabotage::{self, Break, FeatureBug};
+use futures::future::join_all;
+use serde_json::json;
 
 use crate::{
+    bug::Bug,
+    cluster::{Cluster, endpoint, fence},
     entropy,
     stage::{Stage, hosts},
 };
 
 type Scenario = fn(u64) -> Result<(), String>;
 
+const TOTALS_APP: &str = r#"
+import { mutation, query, t, table } from "@flower/sdk";
+const payment = { payer: t.text(), cents: t.int() };
+table("payments", payment, { indexes: { byPayer: { on: ["payer"], sum: ["cents"] } } });
+export const pay = mutation({ args: payment }, (tx, row) => tx.payments.insert(row));
+export const total = query((db) => db.payments.byPayer.range({ payer: "ann" }).sum("cents"));
+"#;
+
 /// The directed scenario for an injected bug, if there is one.
-fn scenario(broken: Break) -> Option<Scenario> {
-    match broken {
-        Break::WipedNodeVotes => Some(a_wiped_node_is_asked_for_its_vote),
-        Break::CheckpointAheadOfLog => Some(a_leader_loses_power_with_a_slow_log),
+fn scenario(bug: Bug) -> Option<Scenario> {
+    match bug {
+        Bug::Core(Break::WipedNodeVotes) => Some(a_wiped_node_is_asked_for_its_vote),
+        Bug::Core(Break::CheckpointAheadOfLog) => Some(a_leader_loses_power_with_a_slow_log),
+        Bug::Feature(FeatureBug::TotalsNotValidated) => Some(concurrent_inserts_share_a_total),
         _ => None,
     }
 }
 
 /// Whether an injected bug has a directed scenario.
 pub fn is_made_for(broken: Break) -> bool {
-    scenario(broken).is_some()
+    covers(Bug::Core(broken))
+}
+
+/// Like [`is_made_for`], for any bug.
+pub fn covers(bug: Bug) -> bool {
+    scenario(bug).is_some()
 }
 
 /// Runs a bug's directed scenario, with or without the bug; `None` if there is no scenario. The
 /// error describes the violation.
 pub fn play(made_for: Break, seed: u64, broken: bool) -> Option<Result<(), String>> {
-    let scenario = scenario(made_for)?;
+    play_bug(Bug::Core(made_for), seed, broken)
+}
+
+/// Like [`play`], for any bug.
+pub fn play_bug(bug: Bug, seed: u64, injected: bool) -> Option<Result<(), String>> {
+    let scenario = scenario(bug)?;
     Some(entropy::with_seed(seed, move || {
-        sabotage::set(broken.then_some(made_for));
+        if injected {
+            bug.inject();
+        }
         let outcome = scenario(seed);
         sabotage::set(None);
         outcome
     }))
+}
+
+/// Inserts that start at once have nothing in common but the total that each of them updates.
+fn concurrent_inserts_share_a_total(seed: u64) -> Result<(), String> {
+    const PAYMENTS: u64 = 24;
+    let total = Stage::new(seed).world.script(|name, audit| async move {
+        let (cluster, hosts) = (Cluster::new(&name, &audit), hosts());
+        let (leader, report) = cluster.leader(&hosts).await;
+        let call = Deploy {
+            fence: fence(&report),
+            source: TOTALS_APP.into(),
+            managed_by: None,
+        };
+        let deployed = cluster.admin().deploy(&endpoint(&leader), &call).await;
+        deployed.expect("the application is deployed");
+        let pay = async |number: u64| {
+            let args = json!({ "payer": "ann", "cents": 1 });
+            let key = format!("key-{number}");
+            cluster.write(&hosts, "pay", &key, &args).await
+        };
+        join_all((0..PAYMENTS).map(pay)).await;
+        cluster.read(&hosts, "total", "fresh", &json!({})).await
+    });
+    match total == PAYMENTS {
+        true => Ok(()),
+        false => Err(format!(
+            "totals: {PAYMENTS} payments of one cent add up to {total}"
+        )),
+    }
 }
 
 /// A write is on two of three members. One of them loses its volume and the other is down. The

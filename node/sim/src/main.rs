@@ -159,7 +159,7 @@ fn test_all_bugs(args: &Args) -> io::Result<bool> {
         let mut noticed = find_detecting_seed(args, broken)?;
         if let Some(seed) = noticed.seed {
             noticed.good_without = match (scenario(broken), known.get(&seed)) {
-                (Some(bug), _) => directed::play(bug, seed, false) == Some(Ok(())),
+                (Some(bug), _) => directed::play_bug(bug, seed, false) == Some(Ok(())),
                 (None, Some(good)) => *good,
                 (None, None) => {
                     let good = run_seed(args, seed, None)?.failure.is_none();
@@ -178,8 +178,8 @@ fn test_all_bugs(args: &Args) -> io::Result<bool> {
 }
 
 /// The bug, if it has a directed scenario.
-fn scenario(bug: Bug) -> Option<Break> {
-    core(bug).filter(|bug| directed::is_made_for(*bug))
+fn scenario(bug: Bug) -> Option<Bug> {
+    directed::covers(bug).then_some(bug)
 }
 
 fn core(bug: Bug) -> Option<Break> {
@@ -201,7 +201,7 @@ fn find_detecting_seed(args: &Args, broken: Bug) -> io::Result<Noticed> {
     let mut found = None;
     for seed in (first..=last).filter(|seed| broken.may_show_in(*seed, args.seconds)) {
         let failure = match directed {
-            Some(bug) => directed::play(bug, seed, true).and_then(Result::err),
+            Some(bug) => directed::play_bug(bug, seed, true).and_then(Result::err),
             None => run_seed(args, seed, Some(broken))?.failure,
         };
         if let Some(failure) = failure {

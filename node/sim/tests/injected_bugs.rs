@@ -2,31 +2,36 @@
 //! with it.
 
 use flower_sim::{bug::Bug, directed};
-use flower_store::sabotage::Break;
+use flower_store::sabotage::{Break, FeatureBug};
 
 use crate::searches;
 
 const SEEDS: std::ops::RangeInclusive<u64> = 1..=5;
 
-fn assert_detected(broken: Break) {
+fn assert_detected(broken: Bug) {
     for seed in SEEDS {
-        let good = directed::play(broken, seed, false);
+        let good = directed::play_bug(broken, seed, false);
         assert_eq!(good, Some(Ok(())), "{} seed {seed}", broken.name());
     }
     let mut seeds = SEEDS;
-    let failure = seeds.find_map(|seed| directed::play(broken, seed, true)?.err());
+    let failure = seeds.find_map(|seed| directed::play_bug(broken, seed, true)?.err());
     let failure = failure.unwrap_or_else(|| panic!("{} is not detected", broken.name()));
     println!("{}: {failure}", broken.name());
 }
 
 #[test]
 fn a_dedicated_scenario_catches_a_wiped_node_that_votes() {
-    assert_detected(Break::WipedNodeVotes);
+    assert_detected(Bug::Core(Break::WipedNodeVotes));
 }
 
 #[test]
 fn a_dedicated_scenario_catches_a_checkpoint_ahead_of_the_log() {
-    assert_detected(Break::CheckpointAheadOfLog);
+    assert_detected(Bug::Core(Break::CheckpointAheadOfLog));
+}
+
+#[test]
+fn a_dedicated_scenario_catches_totals_that_are_not_validated() {
+    assert_detected(Bug::Feature(FeatureBug::TotalsNotValidated));
 }
 
 #[test]
@@ -34,6 +39,6 @@ fn every_injected_bug_has_a_search_or_a_dedicated_scenario() {
     let unsearched: Vec<Bug> = Bug::all()
         .filter(|bug| !searches::bugs().contains(bug))
         .collect();
-    let dedicated = [Break::CheckpointAheadOfLog, Break::WipedNodeVotes];
-    assert_eq!(unsearched, dedicated.map(Bug::Core));
+    let dedicated: Vec<Bug> = Bug::all().filter(|bug| directed::covers(*bug)).collect();
+    assert_eq!(unsearched, dedicated);
 }

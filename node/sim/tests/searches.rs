@@ -136,7 +136,6 @@ injected_bugs! {
     watch_skips from 1,
     wrong_member_accepted from 24,
     unique_not_validated from 1 by "unique index",
-    totals_not_validated from 38 by "totals",
     receipts_shared from 1 by "end users",
     expiry_ignored from 1 by "end users",
     timestamp_follows_clock from 3 by "timestamps",
