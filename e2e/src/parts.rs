@@ -168,6 +168,11 @@ pub const ALL: &[Part] = &[
                 5,
                 "JOB_FIRST_SEED={seed} JOB_SEEDS=2 cargo test --quiet {packages} --test it jobs::tenants::",
             ),
+            Check::search(
+                "workflows",
+                5,
+                "WORKFLOW_FIRST_SEED={seed} WORKFLOW_SEEDS=5 cargo test --quiet {packages} --lib workflows::tests::random_plans",
+            ),
         ],
         ..EMPTY
     },

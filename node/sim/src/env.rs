@@ -6,7 +6,7 @@ use std::{
     net::SocketAddr,
     pin::Pin,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, OnceLock, PoisonError,
         atomic::{AtomicI64, AtomicU64, Ordering},
     },
     task::{Context, Poll},
@@ -15,7 +15,7 @@ use std::{
 
 use flower_server::config::ServeSettings;
 use flower_server::env::{
-    ByteStream, Clock, Env, Fut, LaneId, Listener, Mono, Net, NoProbe, SeedTree, Tasks,
+    ByteStream, Clock, Env, External, Fut, LaneId, Listener, Mono, Net, NoProbe, SeedTree, Tasks,
 };
 use flower_store::SimDisk;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -39,6 +39,7 @@ struct Settings {
     refusing: Mutex<std::collections::BTreeSet<String>>,
     resets: AtomicU64,
     serve: Mutex<ServeSettings>,
+    external: OnceLock<Arc<dyn External>>,
 }
 
 #[derive(Clone, Copy)]
@@ -61,6 +62,11 @@ impl Controls {
     /// The settings that the host's next process starts from.
     pub(crate) fn serve(&self) -> std::sync::MutexGuard<'_, ServeSettings> {
         self.0.serve.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+    /// Sets what the host's actions reach, before its first process starts.
+    #[cfg(test)]
+    pub(crate) fn set_external(&self, external: Arc<dyn External>) {
+        self.0.external.get_or_init(|| external);
     }
     /// Makes `host` refuse or accept new connections from this host.
     pub fn set_refused_by(&self, host: &str, refused: bool) {
@@ -249,6 +255,10 @@ impl Net for SimNet {
             }
             Ok(self.audited(TcpStream::connect(to).await?))
         })
+    }
+
+    fn external(&self) -> Option<Arc<dyn External>> {
+        self.controls.0.external.get().cloned()
     }
 }
 

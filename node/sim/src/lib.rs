@@ -43,6 +43,8 @@ pub mod told;
 mod users;
 pub mod watch;
 pub mod whole;
+#[cfg(test)]
+mod workflows;
 pub mod world;
 
 pub use flower_load::APP;

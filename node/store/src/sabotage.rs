@@ -119,6 +119,18 @@ pub enum Fix {
     PagesVerified,
     /// A member whose state file is damaged leaves calls and leadership to the others.
     DamagedMemberWithdraws,
+    /// A job's retry gets the results of its finished steps.
+    StepsKept,
+    /// A restored job repeats the mutations that the restore has rolled back.
+    RestoreRollsBackJobReceipts,
+    /// A restored tenant's jobs wait until it runs the cluster's bundle.
+    RestoredJobsWait,
+    /// A tenant that has not started a migration counts as unfinished.
+    SkippedTenantUnfinished,
+    /// Every group knows the order in which migrations were deployed.
+    MigrationsReplayInOrder,
+    /// A bundle becomes active only when every node has its variables.
+    VariablesOnAllNodes,
 }
 
 #[cfg(feature = "sim")]

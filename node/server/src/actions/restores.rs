@@ -2,6 +2,7 @@
 
 use flower_api::{Revision, wire::Problem};
 use flower_engine::partition::{Partition, restore::Rollbacks};
+use flower_store::sabotage::{Fix, is_reverted};
 
 use super::{Actions, requests::Context};
 use crate::group::Group;
@@ -16,6 +17,9 @@ impl Context {
         first: usize,
     ) -> Result<usize, Box<Problem>> {
         if self.call.job.is_none() || *target != self.call.partition || target.is_root() {
+            return Ok(first);
+        }
+        if is_reverted(Fix::RestoreRollsBackJobReceipts) {
             return Ok(first);
         }
         let group = &self.actions.node.group;

@@ -10,6 +10,7 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{LogScope, ViewError, partition::Partition};
+use flower_store::sabotage::{Fix, is_reverted};
 use futures::{StreamExt, stream::FuturesUnordered};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
@@ -207,7 +208,10 @@ impl Actions {
                 attempt: message.attempt,
                 lease: message.lease.clone(),
                 created_at: message.created_at,
-                steps: message.steps,
+                steps: match is_reverted(Fix::StepsKept) {
+                    true => BTreeMap::new(),
+                    false => message.steps,
+                },
             }),
             scope,
         };

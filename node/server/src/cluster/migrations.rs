@@ -11,6 +11,7 @@ use flower_engine::{
         catalog::{self, List, State, Tenancy},
     },
 };
+use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
 use serde::{Deserialize, Serialize};
 
@@ -85,7 +86,7 @@ impl Coordinator {
         };
         let (mut bundles, history, version) =
             self.group.stored(read(&*self.group.consensus.view()))?;
-        if history.is_empty() {
+        if history.is_empty() || is_reverted(Fix::MigrationsReplayInOrder) {
             return Ok(());
         }
         let send = async {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use flower_api::{GroupId, actions::MISSING_VARIABLE, manifest::Manifest, wire::Problem};
 use flower_engine::deploy;
+use flower_store::sabotage::{Fix, is_reverted};
 use futures::future::join_all;
 
 use super::{Coordinator, Deployer, Result, locate::SURVEY, rpc::Request};
@@ -54,6 +55,9 @@ impl Deployer {
         }
         if let Some(why) = self.group.variables(&declared).await.shortage() {
             return Err(missing(why));
+        }
+        if is_reverted(Fix::VariablesOnAllNodes) {
+            return Ok(());
         }
         let request = Request::GroupVariables(declared);
         let deadline = deadline.min(self.group.now() + SURVEY);

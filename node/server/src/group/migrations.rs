@@ -2,10 +2,11 @@
 
 use flower_api::{
     Revision,
-    migrations::{DryRun, DryRunPage, Gaps, Status},
+    migrations::{DryRun, DryRunPage, Gaps, NOT_STARTED, Status},
     wire::{Problem, ReadClass},
 };
 use flower_engine::{CallError, Deadline, Stamp, admin::dry_run, partition::catch_up};
+use flower_store::sabotage::{Fix, is_reverted};
 
 use super::Tenant;
 use crate::{
@@ -23,8 +24,12 @@ impl Tenant<'_> {
         let group = reader
             .view_of(&self.partition, ReadClass::Fresh, deadline)
             .await?;
-        self.group
-            .stored(catch_up::statuses(&*group, &self.partition))
+        let statuses = catch_up::statuses(&*group, &self.partition);
+        let mut statuses = self.group.stored(statuses)?;
+        if is_reverted(Fix::SkippedTenantUnfinished) {
+            statuses.retain(|one| one.progress.until.as_deref() != Some(NOT_STARTED));
+        }
+        Ok(statuses)
     }
 
     pub(crate) async fn migration_gaps(&self, deadline: Mono) -> Result<Gaps, Box<Problem>> {

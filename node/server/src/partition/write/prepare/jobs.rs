@@ -7,6 +7,7 @@ use flower_engine::{
     jobs::{self, Command, Due, Executed, migration},
     sequencer::{Drawn, Prepared, Reply},
 };
+use flower_store::sabotage::{Fix, is_reverted};
 
 use super::{Outcome, application, commit, import, no_application, refuse};
 use crate::workers::Isolates;
@@ -23,6 +24,7 @@ pub(super) fn fire(
         Err(problem) => return Ok((refuse(problem), None)),
     };
     if migration::name_of(due).is_none()
+        && !is_reverted(Fix::RestoredJobsWait)
         && let Err(error) = jobs::check_caught_up(&*view)
     {
         return outcome(Err(error), None);

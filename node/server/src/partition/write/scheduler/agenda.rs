@@ -13,6 +13,7 @@ use flower_engine::{
         owner_of,
     },
 };
+use flower_store::sabotage::{Fix, is_reverted};
 
 use crate::consensus::storage::recent::Recent;
 
@@ -147,7 +148,7 @@ impl Agenda {
                     true => manifest.actions.contains_key(*name),
                     false => job.kind != Kind::Queue,
                 });
-            let is_held = deploy::is_catching_up(view)?;
+            let is_held = deploy::is_catching_up(view)? && !is_reverted(Fix::RestoredJobsWait);
             for (name, _) in listed {
                 self.has_timers = true;
                 if is_held {
