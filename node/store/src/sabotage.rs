@@ -131,6 +131,8 @@ pub enum Fix {
     MigrationsReplayInOrder,
     /// A bundle becomes active only when every node has its variables.
     VariablesOnAllNodes,
+    /// An attempt whose partition has moved confirms its lease before each mutation.
+    MovedAttemptsConfirmLease,
 }
 
 #[cfg(feature = "sim")]

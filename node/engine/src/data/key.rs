@@ -119,6 +119,8 @@ pub mod meta {
     /// The hashes of the bundles on which a restored or imported partition has yet to reach the
     /// cluster's, one after another.
     pub const CATCHING_UP: &[u8] = b"catching_up";
+    /// The record of a named partition's restores.
+    pub(crate) const RESTORE: &[u8] = b"restore";
     /// Checksum of the export that was imported last.
     pub const IMPORTED: &[u8] = b"imported";
 }

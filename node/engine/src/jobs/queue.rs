@@ -5,13 +5,27 @@ use flower_api::{
     jobs::{HELD, Job, MAX_CLAIM},
     wire::{Problem, code},
 };
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{Store, schema::BY_DUE};
-use crate::{CallError, Space, data::key::meta, txn::transaction::Result};
+use crate::{CallError, Space, ViewError, data::key::meta, txn::transaction::Result};
 
 /// The `error` of a replacement that is due but was put off until the end of its predecessor's lease.
 const WAITING: &str = "waiting for the message that it replaces";
+
+/// The part of a partition's restore record that ends leases.
+#[derive(Deserialize)]
+struct Restores {
+    #[serde(default)]
+    rollbacks: Vec<Rollback>,
+}
+
+#[derive(Deserialize)]
+struct Rollback {
+    /// The revision of the restore or undo.
+    at: u64,
+}
 
 impl Store<'_> {
     /// Leases up to `max` messages. Those whose last lease has expired become dead letters.
@@ -132,6 +146,9 @@ impl Store<'_> {
             None => "the message was acknowledged or cancelled",
             Some(job) if job.token != Some(token) => "the message was released or claimed again",
             Some(job) if job.due_at <= Some(self.now) => "it has expired",
+            Some(_) if self.is_action() && self.was_restored_since(token)? => {
+                "the partition was restored"
+            }
             Some(job) => return Ok(job),
         };
         let detail = format!(
@@ -139,6 +156,20 @@ impl Store<'_> {
             self.name
         );
         Err(CallError::Refused(Problem::new(409, code::STALE_LEASE, "Stale lease", detail)).into())
+    }
+
+    /// A restore can bring back the lease of an attempt that still runs in the partition's previous
+    /// group. That attempt must not finish the job, because some of its writes were rolled back.
+    fn was_restored_since(&mut self, token: u64) -> Result<bool> {
+        let Some(json) = self.tx.read(Space::Meta, meta::RESTORE)? else {
+            return Ok(false);
+        };
+        let restores: Restores = serde_json::from_slice(&json)
+            .map_err(|why| ViewError(format!("the restore record is corrupt: {why}")))?;
+        Ok(restores
+            .rollbacks
+            .last()
+            .is_some_and(|last| last.at > token))
     }
 
     /// Returns the new expiry.

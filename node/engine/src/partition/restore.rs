@@ -27,7 +27,7 @@ pub use swap::Batch;
 pub(super) use swap::spare_feature_level;
 
 /// The key of the [`Record`] in a partition's metadata.
-pub(super) const KEY: &[u8] = b"restore";
+pub(super) const KEY: &[u8] = crate::data::key::meta::RESTORE;
 /// Restores that a partition remembers, so that they do not run again.
 const HISTORY: usize = 100;
 

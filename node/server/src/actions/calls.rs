@@ -94,6 +94,7 @@ pub(super) async fn mutation(
             .mutate(&partition, (&call.name, &key), call.args)
             .await);
     };
+    context.confirm_lease().await?;
     let (mut faults, deadline) = (0, group.now() + PATIENCE);
     loop {
         faults = match context.key_number(&partition, &key, faults) {

@@ -1,13 +1,36 @@
 //! Keeps the mutations of a job exactly once across restores of its partition.
 
 use flower_api::{Revision, wire::Problem};
-use flower_engine::partition::{Partition, restore::Rollbacks};
+use flower_engine::{
+    js::action::Failed,
+    partition::{Partition, restore::Rollbacks},
+};
 use flower_store::sabotage::{Fix, is_reverted};
+use serde_json::Value;
 
 use super::{Actions, requests::Context};
 use crate::group::Group;
 
 impl Context {
+    /// Fails if this is a job whose partition has left the group, and its lease is no longer valid.
+    /// This node would not notice a restore in the partition's new group.
+    pub(super) async fn confirm_lease(&self) -> Result<(), Failed> {
+        let call = &self.call;
+        let Some(job) = &call.job else { return Ok(()) };
+        if call.partition.is_root()
+            || is_served(&self.actions.node.group, &call.partition)
+            || is_reverted(Fix::MovedAttemptsConfirmLease)
+        {
+            return Ok(());
+        }
+        let queue = (&call.partition, &*call.name);
+        let extend = self
+            .actions
+            .on_queue(queue, "extend", &job.lease, Value::Null);
+        let extended = extend.await.map(drop);
+        extended.map_err(|problem| self.failure(&problem.code, &problem.detail))
+    }
+
     /// The number, `first` or higher, that completes the idempotency key of a mutation in `target`.
     /// A job passes over the calls that a restore of its own partition has rolled back.
     pub(super) fn key_number(

@@ -31,6 +31,7 @@ fn symptom(fix: Fix) -> &'static str {
     match fix {
         Fix::StepsKept => "jobs: a retry's write was dropped",
         Fix::RestoreRollsBackJobReceipts => "jobs: a finished job's write is missing",
+        Fix::MovedAttemptsConfirmLease => "jobs: a restore removed the job that wrote",
         Fix::RestoredJobsWait => "jobs: the restored bundle wrote",
         Fix::SkippedTenantUnfinished => "migrations: number",
         Fix::MigrationsReplayInOrder => "migrations: number 2 has finished without the line",
@@ -65,6 +66,45 @@ fn a_restored_job_makes_its_remaining_writes() {
         Fix::RestoreRollsBackJobReceipts,
         &[MAIL_DOWN, ORDERS, SECOND, Mark, MAIL_UP, AwaitJobs, RESTORE],
     );
+}
+
+/// Starts slow jobs, and moves and restores their tenant between two renewals of their leases.
+fn restore_after_a_move(marks_first: bool) -> Vec<Operation> {
+    let slow = Services(Conditions {
+        slow: true,
+        ..Conditions::default()
+    });
+    let orders = Order {
+        tenant: 1,
+        count: 8,
+    };
+    let start = match marks_first {
+        true => [slow, Mark, orders, Pause { ms: 100 }],
+        false => [slow, orders, Pause { ms: 100 }, Mark],
+    };
+    let end = [
+        Pause { ms: 2_500 },
+        Move {
+            tenant: 1,
+            group: 0,
+        },
+        Pause { ms: 200 },
+        RESTORE,
+        Pause { ms: 2_000 },
+    ];
+    start.into_iter().chain(end).collect()
+}
+
+#[test]
+fn a_restore_stops_the_attempts_in_a_tenants_previous_group() {
+    assert_needed(Fix::MovedAttemptsConfirmLease, &restore_after_a_move(true));
+    // This restore brings back the leases that the attempts hold.
+    let reached = assert_passes(&Plan {
+        seed: 1,
+        replicas: 1,
+        operations: restore_after_a_move(false),
+    });
+    assert!(reached.contains_key("tenant moved") && reached.contains_key("tenant restored"));
 }
 
 #[test]
