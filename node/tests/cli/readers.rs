@@ -186,6 +186,12 @@ fn a_doubtful_value_gets_a_warning_with_the_flag_for_the_other_reading() {
     ] {
         assert_eq!(notes(text, &[]), [""; 0], "{text}");
     }
+    for (unit, usual) in [("seconds", seconds), ("microseconds", FEBRUARY_1 * 1_000)] {
+        let text = format!("name,at\na,{usual}\nb,{FEBRUARY_1}");
+        let found = notes(&text, &["--time-unit", unit]);
+        let expected = format!("the time {FEBRUARY_1} is in early 1970 or thousands");
+        assert!(found.iter().any(|note| note.contains(&expected)), "{unit}");
+    }
 }
 
 #[test]

@@ -27,7 +27,10 @@ test("references follow their rows to the new ids", async (t) => {
 
   dev.write("orphan.csv", "issue\n1501\n");
   dev.write("twice.csv", "id,title\n1,a\n1,b\n,c\n");
+  await dev.flower("partition create other");
   for (const [command, error] of [
+    ["comments comments.json --map-ids issues=ids --partition other", /ids of table issues in partition '_', not of issues in 'other'/],
+    ["issues issues.csv --save-ids ids --partition other", /ids of table issues in partition '_'/],
     ["comments orphan.csv --map-ids issues=ids", /line 2.*'1501' is not among the ids/],
     ["comments orphan.csv --map-ids issues=issues.csv", /not a file that --save-ids wrote/],
     ["comments orphan.csv --map-ids comments=ids", /needs a field with t.id\("comments"\)/],

@@ -1,5 +1,6 @@
-//! The file that `--save-ids` writes and `--map-ids` reads. Each line is a JSON array of a row's id
-//! in the imported file and its new id. A later line replaces an earlier one.
+//! The file that `--save-ids` writes and `--map-ids` reads. Its first line names the partition and
+//! the table. Each other line is a JSON array of a row's id in the imported file and its new id. A
+//! later line replaces an earlier one.
 
 use std::{
     collections::HashMap,
@@ -8,26 +9,62 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use serde_json::json;
+use serde::{Deserialize, Serialize};
+use serde_json::{Deserializer, de::IoRead, json};
 
 use crate::Failure;
 
 /// New ids by old id.
 pub(super) type IdMap = HashMap<String, String>;
 
+/// The table whose ids a file holds. In any other, they mean different rows.
+#[derive(Serialize, Deserialize, PartialEq)]
+pub(super) struct Origin {
+    partition: String,
+    table: String,
+}
+
+impl Origin {
+    pub fn new(partition: &str, table: &str) -> Self {
+        Self {
+            partition: partition.to_owned(),
+            table: table.to_owned(),
+        }
+    }
+
+    /// Fails unless the file holds ids of this table.
+    pub fn check(&self, path: &Path) -> Result<(), Failure> {
+        match open(path).map_err(Failure::here)? {
+            (found, _) if found == *self => Ok(()),
+            (Self { partition, table }, _) => Err(Failure::here(format!(
+                "{} holds the ids of table {table} in partition '{partition}', not of {} in '{}'; \
+                 use a separate file for each, and check --partition",
+                path.display(),
+                self.table,
+                self.partition
+            ))),
+        }
+    }
+}
+
+fn open(path: &Path) -> Result<(Origin, Deserializer<IoRead<BufReader<File>>>), String> {
+    let file = File::open(path).map_err(|why| format!("cannot read {}: {why}", path.display()))?;
+    let mut lines = Deserializer::from_reader(BufReader::new(file));
+    let origin = Origin::deserialize(&mut lines).map_err(|why| foreign(path, &why))?;
+    Ok((origin, lines))
+}
+
+fn foreign(path: &Path, why: &serde_json::Error) -> String {
+    format!(
+        "{} is not a file that --save-ids wrote; see its line {}",
+        path.display(),
+        why.line()
+    )
+}
+
 pub(super) fn read(path: &Path) -> Result<IdMap, String> {
-    let name = path.display();
-    let file = File::open(path).map_err(|why| format!("cannot read {name}: {why}"))?;
-    let lines = serde_json::Deserializer::from_reader(BufReader::new(file));
-    let pairs = lines
-        .into_iter::<(String, String)>()
-        .collect::<Result<IdMap, _>>();
-    pairs.map_err(|why| {
-        format!(
-            "{name} is not a file that --save-ids wrote; see its line {}",
-            why.line()
-        )
-    })
+    let pairs = open(path)?.1.into_iter::<(String, String)>();
+    (pairs.collect::<Result<IdMap, _>>()).map_err(|why| foreign(path, &why))
 }
 
 pub(super) struct IdWriter {
@@ -37,15 +74,20 @@ pub(super) struct IdWriter {
 
 impl IdWriter {
     /// Appends, so that an import that continues with `--from-line` keeps the earlier ids.
-    pub fn open(path: &Path) -> Result<Self, Failure> {
-        if path.exists() {
+    pub fn open(path: &Path, origin: &Origin) -> Result<Self, Failure> {
+        let is_new = !path.metadata().is_ok_and(|file| file.len() > 0);
+        if !is_new {
+            origin.check(path)?;
             read(path).map_err(Failure::here)?;
         }
         let file = OpenOptions::new().create(true).append(true).open(path);
-        Ok(Self {
-            file: file.map_err(|why| unwritten(path, &why))?,
-            path: path.to_owned(),
-        })
+        let mut file = file.map_err(|why| unwritten(path, &why))?;
+        if is_new {
+            let line = format!("{}\n", json!(origin));
+            (file.write_all(line.as_bytes())).map_err(|why| unwritten(path, &why))?;
+        }
+        let path = path.to_owned();
+        Ok(Self { file, path })
     }
 
     pub fn write<'a>(

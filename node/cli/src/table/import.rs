@@ -9,7 +9,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use super::{
     Remote, counted,
-    id_file::IdWriter,
+    id_file::{IdWriter, Origin},
     read::{Invalid, Options, Row, Rows, Source},
     upload::{Report, Upload},
 };
@@ -53,6 +53,9 @@ impl Import<'_> {
         let remote = Remote::new(at)?.with_timeout(self.timeout);
         let table = remote.table(self.table).await?;
         let (source, rows) = self.validate(&file, &table)?;
+        for (table, path) in &self.read.map_ids {
+            Origin::new(remote.partition(), table).check(path)?;
+        }
         if output == Output::Text {
             source.notes().iter().for_each(print::complain);
         }
@@ -65,7 +68,8 @@ impl Import<'_> {
                 upload.guard_file(&self.file.canonicalize().unwrap_or(self.file.into()));
             }
             if let Some(path) = &self.read.save_ids {
-                upload.save_ids(IdWriter::open(path)?);
+                let origin = Origin::new(remote.partition(), self.table);
+                upload.save_ids(IdWriter::open(path, &origin)?);
             }
             report = upload.run(interrupt()).await?;
         }

@@ -11,6 +11,8 @@ use super::{
 /// Times in milliseconds outside this range are before March 1973 or after the year 5000, so they
 /// more likely have another unit.
 pub(super) const PLAUSIBLE_MS: std::ops::Range<f64> = 1e11..1e14;
+/// Where the times from 2001 to 2096 land if their unit is taken as 1,000 or a million times smaller.
+const UNIT_TOO_SMALL_MS: std::ops::Range<f64> = 1e6..4e9;
 
 /// The first example of each kind in a file.
 #[derive(Default)]
@@ -20,6 +22,8 @@ pub(super) struct Doubts {
     date: Option<String>,
     small_time: Option<f64>,
     large_time: Option<f64>,
+    /// A number that is an unlikely time in the unit that the user chose.
+    odd_time: Option<f64>,
     null_line: Option<u64>,
     escape_line: Option<u64>,
     blank_line: Option<u64>,
@@ -46,6 +50,14 @@ impl Doubts {
             self.large_time.get_or_insert(ms);
         } else if ms.abs() < PLAUSIBLE_MS.start && ms != 0.0 {
             self.small_time.get_or_insert(ms);
+        }
+    }
+
+    /// Notes a number that is `ms` milliseconds in the unit that the user chose. The file may mix
+    /// units, which differ by a factor of 1,000 or more.
+    pub fn time_in_unit(&mut self, number: f64, ms: f64) {
+        if ms.abs() >= PLAUSIBLE_MS.end || UNIT_TOO_SMALL_MS.contains(&ms) {
+            self.odd_time.get_or_insert(number);
         }
     }
 
@@ -78,7 +90,7 @@ impl Doubts {
                 Decimal::Comma => ("comma", "point"),
             };
             notes.push(format!(
-                "read {} as {value}, because another number in the file implies a decimal {used}; --decimal {other} selects the other reading",
+                "read {} as {value}, because another number in the file implies a decimal {used}; --decimal {other} selects the other reading, and refuses that number",
                 shown(digits)
             ));
         }
@@ -88,7 +100,7 @@ impl Doubts {
                 _ => ("month", "dmy"),
             };
             notes.push(format!(
-                "read {} with the {first} first, like another date in the file; --date-order {other} selects the other reading",
+                "read {} with the {first} first, like another date in the file; --date-order {other} selects the other reading, and refuses that date",
                 shown(date)
             ));
         }
@@ -97,6 +109,9 @@ impl Doubts {
         }));
         notes.extend(self.large_time.map(|ms| {
             format!("read the time {ms} as milliseconds, which is thousands of years away; if it is in microseconds, pass --time-unit microseconds")
+        }));
+        notes.extend(self.odd_time.map(|number| {
+            format!("with this --time-unit, the time {number} is in early 1970 or thousands of years away; check that all times have that unit")
         }));
         notes.extend(self.null_line.map(|line| {
             format!(r"read \N on line {line} as text; if it means no value, pass --format postgres for the output of COPY, or else --null '\N'")

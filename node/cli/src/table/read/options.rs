@@ -61,7 +61,7 @@ pub struct Options {
     pub(in crate::table) save_ids: Option<PathBuf>,
     /// Translate references to TABLE with the FILE that its import saved. Can be repeated.
     #[arg(long, value_name = "TABLE=FILE", value_parser = id_file)]
-    pub(super) map_ids: Vec<(String, PathBuf)>,
+    pub(in crate::table) map_ids: Vec<(String, PathBuf)>,
 }
 
 impl Options {

@@ -68,14 +68,18 @@ pub(super) fn parse(converter: &mut Converter, text: &str) -> Result<i64, String
 }
 
 pub(super) fn from_number(converter: &mut Converter, number: f64) -> Result<i64, String> {
+    let mut checked = |ms: f64| {
+        converter.doubts.time_in_unit(number, ms);
+        Ok(ms as i64)
+    };
     match converter.options.time_unit {
         Some(TimeUnit::Ms) => Ok(number.round() as i64),
         None if number.abs() >= PLAUSIBLE_MS.start => {
             converter.doubts.time(number);
             Ok(number.round() as i64)
         }
-        Some(TimeUnit::Microseconds) => Ok((number / 1e3).floor() as i64),
-        Some(TimeUnit::Seconds) => Ok((number * 1e3).round() as i64),
+        Some(TimeUnit::Microseconds) => checked((number / 1e3).floor()),
+        Some(TimeUnit::Seconds) => checked((number * 1e3).round()),
         Some(TimeUnit::Excel) => {
             // Excel counts a 29 February 1900, which did not exist.
             let days = if number < 60.0 { number + 1.0 } else { number };
