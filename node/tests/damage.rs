@@ -12,7 +12,7 @@ use crate::common::{
 };
 
 const ROWS: u64 = 3_000;
-const APP: &str = r#"
+pub const APP: &str = r#"
 import { mutation, query, t, table } from "@flower/sdk";
 table("accounts", { n: t.int(), balance: t.int() }, { indexes: { byN: ["n"] } });
 export const fill = mutation({ args: {} }, (tx) => {
@@ -54,7 +54,7 @@ fn call(node: &Node, name: &str) {
 }
 
 /// Turns a balance into 9000000, at each of these percentages of the rows in the file.
-fn flip(data: &Path, percentages: &[usize]) {
+pub fn flip(data: &Path, percentages: &[usize]) {
     let (path, text) = (data.join("state.redb"), br#""balance":1000000"#);
     let bytes = fs::read(&path).unwrap();
     let windows = bytes.windows(text.len()).enumerate();
@@ -146,7 +146,7 @@ fn the_only_member_fails_just_the_damaged_reads_and_can_be_salvaged() {
         code != 0 && text.contains("--salvage") && !file.exists(),
         "{text}"
     );
-    let (code, text) = at(&node, &["export", path, "--salvage"]);
+    let (code, text) = at(&node, &["export", path, "--salvage", "--partition=_"]);
     assert!(code == 0 && text.matches("left out").count() == 2, "{text}");
     let lines = fs::read_to_string(&file).unwrap();
     let rows = lines
@@ -155,11 +155,7 @@ fn the_only_member_fails_just_the_damaged_reads_and_can_be_salvaged() {
     let saved: BTreeSet<_> = rows
         .filter_map(|line| line["row"]["value"]["n"].as_i64())
         .collect();
-    assert!(
-        saved.len() as u64 > ROWS / 2,
-        "only {} rows",
-        saved.len()
-    );
+    assert!(saved.len() as u64 > ROWS / 2, "only {} rows", saved.len());
     // The rows beside those that were left out are indeed unreadable, and so the rest is whole.
     let edges = (0..ROWS as i64)
         .filter(|n| !saved.contains(n) && (saved.contains(&(n - 1)) || saved.contains(&(n + 1))));
@@ -171,7 +167,7 @@ fn the_only_member_fails_just_the_damaged_reads_and_can_be_salvaged() {
     let new = Node::start(dir.path(), "new", &[]);
     form(std::slice::from_ref(&new), APP);
     let (code, text) = at(&new, &["import", path]);
-    assert_eq!(code, 0, "{text}");
+    assert!(code == 0 && text.contains("salvage export"), "{text}");
     assert_eq!(
         query(&new, "balances", "{}"),
         serde_json::json!([1_000_000, 7])
@@ -201,7 +197,11 @@ fn a_damaged_file_fails_its_backups_and_the_archive_still_restores() {
         call(&node, "open");
         let (code, text) = at(&node, &["backup", "--name", "bad"]);
         assert!(code != 0 && text.contains("is damaged"), "{text}");
-        assert_ne!(at(&node, &["backup", "status"]).0, 0);
+        assert!(at(&node, &["backup", "status"]).1.contains("is damaged"));
+        let (code, text) = at(&node, &["backup", "verify"]);
+        assert!(code != 0 && !text.contains("lost data"), "{text}");
+        let (code, text) = at(&node, &["export", "--table=accounts", "-"]);
+        assert!(code != 0 || text.contains("may be wrong"), "{checksums}");
         node.stop();
 
         let mut restored = Node::start(dir.path(), "restored", &[]);

@@ -288,3 +288,17 @@ fn bad_requests_change_nothing() {
     assert_eq!(node.ok("partition create a")["changed"], false);
     assert_eq!(node.list_without_rates(), before);
 }
+
+#[test]
+fn a_move_does_not_carry_damage_into_another_group() {
+    let mut cluster = Cluster::start_with(2, &["--storage-checksums=off"]);
+    cluster.deploy(crate::damage::APP).unwrap();
+    cluster.nodes[0].ok("partition create a --group 0");
+    cluster.nodes[0].call("a", "fill", json!({}));
+    cluster.nodes[0].stop();
+    crate::damage::flip(cluster.file("g0").as_ref(), &[50]);
+    cluster.restart(0);
+    let node = &cluster.nodes[0];
+    node.report("it finds the damage", |report| report.damage().is_some());
+    node.fails("partition move a --group 1", "state file is damaged");
+}

@@ -102,7 +102,9 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
             read: args.read,
             bom: args.bom,
         };
-        return export.run(&args.at, output).await;
+        export.run(&args.at, output).await?;
+        warn_of_unchecked_damage(&args.at).await;
+        return Ok(());
     }
     let (client, at) = args.at.client()?;
     let stdout = args.file == Path::new("-");
@@ -135,17 +137,27 @@ pub(super) async fn export(args: ExportArgs, output: Output) -> Result<(), Failu
         eprintln!("warning: left out unreadable records of table {gap}");
     }
     if args.salvage {
-        let report = client.report(&at).await?;
-        if (report.integrity).is_some_and(|one| one.damage.is_some() && !one.checksums) {
-            eprintln!(
-                "warning: the damaged file has no page checksums, so any exported value may be wrong"
-            );
-        }
+        warn_of_unchecked_damage(&args.at).await;
     }
     match stdout {
         // Standard output holds the export itself.
         true => Ok(()),
         false => Summary::new(&args.file, &whole).show("exported to", output),
+    }
+}
+
+/// The export is complete by now, so a failure to ask is ignored.
+async fn warn_of_unchecked_damage(target: &PartitionTarget) {
+    let Ok((client, at)) = target.client() else {
+        return;
+    };
+    let report = client.in_partition(None).report(&at).await;
+    let integrity = report.ok().and_then(|report| report.integrity);
+    if integrity.is_some_and(|one| one.damage.is_some() && !one.checksums) {
+        eprintln!(
+            "warning: the node's state file is damaged and has no page checksums, so any exported \
+             value may be wrong"
+        );
     }
 }
 

@@ -95,6 +95,12 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     if let Some(warning) = &warning {
         print::complain(format_args!("warning: {warning}"));
     }
+    for gap in &whole.end.skipped {
+        print::complain(format_args!(
+            "warning: the file is a salvage export that lacks records of table {}",
+            print::printable(gap)
+        ));
+    }
     let summary = Summary::new(&args.file, &whole);
     match output {
         Output::Json => print::json(&Outcome { summary, warning }),

@@ -134,7 +134,11 @@ pub(crate) fn open(
     };
     let begun = stored.is_some();
     let additions = stored.and_then(tables::additions).unwrap_or_default();
-    let pages = PageFile::open(disk, file, additions.contains(&WITH_CHECKSUMS));
+    let has_checksums = additions.contains(&WITH_CHECKSUMS);
+    if has_checksums {
+        rebuild_checksums(disk, file).map_err(|e| OpenError::from_redb(file, e))?;
+    }
+    let pages = PageFile::open(disk, file, has_checksums);
     let pages = Arc::new(pages.map_err(|e| OpenError::from_redb(file, e.into()))?);
     if pages.has_checksums() {
         try_checkpoints(&pages).map_err(|e| OpenError::from_redb(file, e))?;
@@ -183,6 +187,19 @@ fn open_copy(
     };
     builder.set_cache_size(CHECK_CACHE_BYTES);
     Ok(builder.create_with_backend(Probe::over(Box::new(reader))?)?)
+}
+
+/// Replaces a missing file of page checksums, if redb's own checksums show that `file` is intact.
+fn rebuild_checksums(disk: &dyn Disk, file: FileName) -> Result<(), redb::Error> {
+    if PageFile::finds_checksums(disk, file)? {
+        return Ok(());
+    }
+    let pages = Arc::new(PageFile::open(disk, file, false)?);
+    if open_copy(Builder::new(), &pages, &Arc::default())?.check_integrity()? {
+        pages.add_checksums(disk, file)?;
+        redb::StorageBackend::sync_data(&*pages)?;
+    }
+    Ok(())
 }
 
 /// Reads redb's lists of free pages. Damage there would stop the node at every checkpoint, so it

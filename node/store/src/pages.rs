@@ -76,6 +76,11 @@ impl PageFile {
         })
     }
 
+    /// Whether `name` has a file of checksums.
+    pub fn finds_checksums(disk: &dyn Disk, name: FileName) -> io::Result<bool> {
+        Ok(present(disk.checksum_files().as_deref(), name)?.is_some())
+    }
+
     pub fn has_checksums(&self) -> bool {
         self.sums.read().is_some()
     }
@@ -117,7 +122,10 @@ impl PageFile {
         };
         let computed = sums_of(offset, out);
         let mut stored: Sums = smallvec![0; computed.len()];
-        sums.read(place_of_sum(offset), &mut stored)?;
+        match sums.read(place_of_sum(offset), &mut stored) {
+            Err(e) if e.kind() == io::ErrorKind::UnexpectedEof => return Ok(false),
+            result => result?,
+        }
         Ok(stored == computed || is_reverted(Fix::PagesVerified))
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-use flower_api::capacity::StorageFormat::{self, Dense, Plain};
+use flower_api::capacity::StorageFormat::{Dense, Plain};
 use flower_engine::{Direction, PatchBuilder, Space, View, key::meta};
 use flower_store::{
     DataDir, Disk, FileName, ImageReader, OpenDir, Opened, ScrubProgress, SimDisk, Verified,
@@ -234,7 +234,7 @@ fn a_scrub_passes_while_entries_are_committed_and_checkpointed() {
 #[test]
 fn only_a_new_group_or_a_setting_gives_a_file_checksums() {
     let new = meta::DENSE_WITH_CHECKSUMS;
-    let cases: [(&[u8], Option<StorageFormat>, Option<bool>, bool); 6] = [
+    let cases = [
         (new, None, None, true),
         (new, Some(Dense), None, true),
         (new, Some(Plain), None, false),
@@ -300,15 +300,27 @@ fn rewriting_a_file_with_or_without_checksums_survives_a_power_cut_at_any_step()
 }
 
 #[test]
-fn a_file_whose_checksums_are_missing_is_broken() {
-    let sim = SimDisk::new(1);
-    drop(filled(&sim, meta::DENSE_WITH_CHECKSUMS));
-    sim.checksum_files()
-        .unwrap()
-        .remove(FileName::State)
-        .unwrap();
-    let Ok(Opened::Broken { why, .. }) = DataDir::open(disk(&sim), &settings(), MEMBER) else {
-        panic!("it opened");
-    };
-    assert!(why.contains("state.redb.checksums is missing"), "{why}");
+fn missing_checksums_are_rebuilt_only_for_an_intact_file() {
+    let original = SimDisk::new(1);
+    let (open, model) = filled(&original, meta::DENSE_WITH_CHECKSUMS);
+    drop(open);
+    let sums = original.checksum_files().unwrap();
+    sums.remove(FileName::State).unwrap();
+    let pages = original.len(FileName::State).unwrap().unwrap() / 4096;
+    let mut broken = 0;
+    // The last of these flips lies beyond the file.
+    for page in (1..pages).step_by(3).chain([pages]) {
+        let sim = original.copy();
+        sim.flip(FileName::State, 8 * (page * 4096 + 100));
+        match DataDir::open(disk(&sim), &settings(), MEMBER).unwrap() {
+            Opened::Broken { .. } if page < pages => broken += 1,
+            opened => {
+                drop(opened);
+                let view = open_dir(&disk(&sim)).state.view();
+                assert!(view.has_checksums());
+                assert_eq!(read_all(&*view, &model), (0, 0), "page {page}");
+            }
+        }
+    }
+    assert!(broken > 10, "{broken}");
 }

@@ -31,6 +31,11 @@ const PAGE_CACHE_BYTES: u64 = 8 * MIB;
 const SEGMENTS_AHEAD: usize = 32;
 const BYTES_AHEAD: u64 = 8 * MIB;
 
+/// The warning for an archive that ends without a state checksum.
+pub(super) const UNCOMPARED: &str = "the source's state file was damaged, so the restored state \
+    cannot be compared with it. If that file had no page checksums, its last writes may have used \
+    wrong values";
+
 /// A missing or corrupt object.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -66,11 +71,7 @@ impl Plan {
         let read_stamp = move || state.0.meta(meta::STAMP).map(|stamp| (state, stamp));
         let (state, stamp) = env.run_on(LaneId::Backup, read_stamp).await??;
         if self.end.checksum.is_empty() {
-            self.warnings.push(
-                "the source's state file was damaged, so the result cannot be compared with its \
-                 checksum; without page checksums, its last writes may have used wrong values"
-                    .to_owned(),
-            );
+            self.warnings.push(UNCOMPARED.to_owned());
         }
         let restored = Restored {
             source: self.source.clone(),

@@ -9,7 +9,7 @@ use flower_store::ImageReader;
 use super::{
     audit, catalog,
     clock::TOLERANCE_MS,
-    download::Damaged,
+    download::{Damaged, UNCOMPARED},
     format::{self, ChunkWriter, LOG, MANIFESTS, Manifest, PARTS, Pair},
     job::Tracker,
     leader::{Leader, no_snapshot},
@@ -266,11 +266,17 @@ impl Leader {
         let mut plan = Plan::new(&root, cluster, group, Target::Latest, &*env.clock).await?;
         let downloaded = super::restore::download(env, consensus, &mut plan, job).await;
         self.state.lock().snapshot_wanted |= match &downloaded {
-            Ok((_, restored)) => !restored.warnings.is_empty(),
+            Ok((_, restored)) => restored.warnings.iter().any(|why| why != UNCOMPARED),
             Err(error) => error.is::<Damaged>(),
         };
         let (state, restored) = downloaded?;
         env.run_on(LaneId::Backup, move || drop(state)).await?;
+        if restored.warnings == [UNCOMPARED] {
+            bail!(
+                "the archive restores completely, but this node's state file is damaged, so the \
+                 two cannot be compared; replace the node"
+            );
+        }
         audit::summary(&restored.warnings).map_or(Ok(restored), |why| Err(anyhow!(why)))
     }
 }

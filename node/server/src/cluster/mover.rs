@@ -115,6 +115,7 @@ impl Move<'_> {
     /// Copies the partition and commits the move.
     async fn copy(&mut self) -> Result<()> {
         let cluster = self.cluster;
+        self.check_source()?;
         self.at_source(Change::Restart).await?;
         self.epoch += 1;
         self.offer().await?;
@@ -147,7 +148,20 @@ impl Move<'_> {
         }
         self.at_source(Change::Freeze).await?;
         self.send_keys(take(&changes)?).await?;
+        self.check_source()?;
         self.at_source(Change::Commit(self.batches)).await
+    }
+
+    /// Fails if a damaged value could have been read unnoticed. The destination would accept it.
+    fn check_source(&self) -> Result<()> {
+        let view = self.cluster.group.consensus.view();
+        match view.damage().filter(|_| !view.has_checksums()) {
+            Some(why) => Err(conflict(format!(
+                "the source's state file is damaged and has no page checksums ({why}); replace \
+                 that member or restore a backup, then move the partition"
+            ))),
+            None => Ok(()),
+        }
     }
 
     /// Waits until the destination has removed any earlier copy and accepts a new one.

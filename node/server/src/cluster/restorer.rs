@@ -107,7 +107,7 @@ impl Restorer {
                 match record.past(&call.id) {
                     Some(past) if past.source != source => {
                         return Err(conflict(format!(
-                            "restore '{}' has already run, to {}; use another id",
+                            "restore '{}' has already run, to {}; give this one another id, as with --id",
                             call.id, past.source
                         )));
                     }

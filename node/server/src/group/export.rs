@@ -168,6 +168,11 @@ async fn send_pages(
             Ok(None) => return Ok(()),
             Err(error) => {
                 return Err(match &*unreadable(&env.tasks, &error).code {
+                    code::STORAGE_DAMAGED if salvage.is_some() => format!(
+                        "{}. It holds the application or other metadata, without which no row can \
+                         be read; export from another node, or restore a backup",
+                        error.0
+                    ),
                     code::STORAGE_DAMAGED => format!("{}. {DAMAGE_ADVICE}", error.0),
                     _ => error.to_string(),
                 });
