@@ -54,6 +54,14 @@ export const twice = action(async (ctx) => {
   return results;
 });
 
+export const transfer = action(retries, async (ctx, { keyed }) => {
+  for (const side of ["debit", "credit"]) {
+    await ctx.step(side, () => ctx.mutation(note, { amount: 5 }, keyed ? { key: side } : {}));
+    failFirst(ctx);
+  }
+});
+export const hasty = action(retries, (ctx) => void ctx.step("forgotten", () => 1));
+
 export const race = action(async (ctx) => {
   const losers = [ctx.mutation(note, { from: "loser" }), ctx.mutation(refuse), ctx.query(notes), fetch(`${PAY}never`)];
   return Promise.race([...losers, Promise.resolve("winner")]);
@@ -64,6 +72,6 @@ export const caught = action(async (ctx) => {
 });
 export const throws = action((ctx) => Promise.all([Promise.reject(new Error("at once")), ctx.mutation(note, { from: "thrown" })]));
 
-const actions = { charge, lenient, strict, unstorable };
+const actions = { charge, lenient, strict, unstorable, transfer, hasty };
 export const schedule = mutation((tx, { name, args }) => actions[name].schedule(tx, args, { key: "job", replace: true }));
 export const job = query((db, { name }) => actions[name].get(db, "job"));

@@ -41,6 +41,18 @@ await test("one node", async (t) => {
     assert.equal(await mismatches(), 0);
   });
 
+  await t.test("a retry does not mistake one step's mutation for another's", async () => {
+    assert.deepEqual(await run("keyed", "transfer", { keyed: true }), { job: null, notes: [{ amount: 5 }, { amount: 5 }] });
+    const { job, notes } = await run("keyless", "transfer");
+    assert.match(job.error, /note needs a key while step 'debit' runs/);
+    assert.deepEqual(notes, []);
+  });
+
+  await t.test("an abandoned step is reported", async () => {
+    await run("hasty", "hasty");
+    assert.match(await logged("hasty"), /returned before step 'forgotten' finished/);
+  });
+
   await t.test("different arguments are reported by field, and the first call stands", async () => {
     const { job, notes } = await run("lenient", "lenient");
     assert.deepEqual([job, notes], [null, [{ order: 7, status: "s3cret-failed", gone: 1 }]]);

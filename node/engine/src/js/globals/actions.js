@@ -15,6 +15,16 @@
    * @type {string | undefined}
    */
   let outcome;
+  /**
+   * The steps of a job whose functions are running.
+   * @type {Set<string>}
+   */
+  const running = new Set();
+  /**
+   * Those, and the ones that wait to start or to be stored.
+   * @type {Set<string>}
+   */
+  const unfinished = new Set();
 
   /** A query, mutation or partition request that failed with anything but a declared fault. */
   class CallError extends Error {
@@ -53,6 +63,11 @@
         if (value === "" || !value.isWellFormed()) throw new TypeError(`ctx.${kind}(): ${option} must be valid, non-empty text`);
       }
       const name = bundle.nameOf(declaration);
+      // A retry skips finished steps, so it could not tell this call from another one of the same mutation.
+      if (kind === "mutation" && given.key === undefined && running.size > 0) {
+        const [step] = [...running].slice(-1);
+        throw new TypeError(`${name} needs a key while step '${step}' runs, as in ctx.mutation(${name}, args, { key: ${JSON.stringify(step)} })`);
+      }
       return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given }));
     };
 
@@ -76,8 +91,13 @@
         enabled ??= ask({ op: "enableSteps" });
         await enabled;
       }
-      const value = await run();
-      let result;
+      if (steps) running.add(name);
+      let value, result;
+      try {
+        value = await run();
+      } finally {
+        running.delete(name);
+      }
       try {
         result = value === undefined ? "" : bundle.encode(value, `the result of step '${name}'`);
       } catch (error) {
@@ -96,11 +116,14 @@
       if (used.has(name)) throw new TypeError(`step '${name}' was already run; give each step its own name, as in \`charge \${id}\``);
       used.add(name);
       try {
+        if (steps) unfinished.add(name);
         const result = steps && Object.hasOwn(steps, name) ? steps[name] : await perform(name, run);
         return result === "" ? undefined : JSON.parse(result);
       } catch (error) {
         used.delete(name);
         throw error;
+      } finally {
+        unfinished.delete(name);
       }
     };
     return step;
@@ -156,6 +179,8 @@
     if (event.name === undefined) return actions.settle(event.id, event.value, event.error);
     actions.open(fail);
     run(event).then((result) => {
+      const [step] = unfinished;
+      if (step !== undefined) console.warn(`${event.name} returned before step '${step}' finished, so the step was abandoned; await every step`);
       outcome ??= result;
     }, fail);
   };
