@@ -164,6 +164,23 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
             );
         }
     }
+    all.extend(application(cluster));
+    all.extend(variables(cluster));
+    all
+}
+
+/// The sources in `spec.app`.
+fn application(cluster: &ValidatedCluster) -> Vec<Reference<'_>> {
+    let mut all = Vec::new();
+    let mut add = |kind, name, field: &str, key| {
+        all.push(Reference {
+            kind,
+            name,
+            field: field.to_owned(),
+            key,
+            blocks_pods: false,
+        });
+    };
     for source in cluster.env_from() {
         if let Some(secret) = &source.secret_ref {
             add(Kind::Secret, &secret.name, "app.envFrom", None);
@@ -173,15 +190,9 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
         }
     }
     if let Some(bundle) = cluster.app.as_ref().and_then(App::ca_bundle) {
-        let field = "app.egress.caBundle";
-        add(
-            Kind::ConfigMap,
-            &bundle.config_map_name,
-            field,
-            Some(&bundle.key),
-        );
+        let (name, key) = (&bundle.config_map_name, Some(&*bundle.key));
+        add(Kind::ConfigMap, name, "app.egress.caBundle", key);
     }
-    all.extend(variables(cluster));
     all
 }
 

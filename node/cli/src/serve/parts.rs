@@ -98,10 +98,8 @@ pub(crate) async fn parts(
     }
     follow_tokens(&env, tokens.clone());
     let at = |port| SocketAddr::new(config.listen, port);
-    let host = config
-        .advertise
-        .rsplit_once(':')
-        .map_or(&*config.advertise, |(host, _)| host);
+    let advertised = &*config.advertise;
+    let (host, _) = advertised.rsplit_once(':').unwrap_or((advertised, ""));
     let node = NodeSettings {
         name: config.name.clone(),
         client_address: format!("{host}:{}", config.ports.client),

@@ -96,16 +96,9 @@ pub(super) fn plan(
     let bundle = stored::encode_bundle(revision, source, manifest, names, planner.generation);
     patch.put(Space::Deploy, hash.clone().into_bytes(), bundle);
     if immediate {
-        let next = (manifest, &planner.kept);
-        replace(view, &mut patch, before.as_deref(), &hash, next)?;
-        migrations::activate(
-            view,
-            &mut patch,
-            before.as_deref(),
-            &hash,
-            manifest,
-            revision,
-        )?;
+        let (old, next) = (before.as_deref(), (manifest, &planner.kept));
+        replace(view, &mut patch, old, &hash, next)?;
+        migrations::activate(view, &mut patch, old, &hash, manifest, revision)?;
         activate(&mut patch, hash.clone(), revision, managed_by);
         return Ok(done(patch, hash, planner.changes, true));
     }

@@ -183,10 +183,10 @@ impl Consensus {
         while self.view().damage().is_some() {
             let peers = self.survey_health(found).await;
             *monitor.peers.lock() = peers;
-            if let Some(member) = self.decide(false) {
-                if let Err(problem) = self.hand_over_to(member).await {
-                    warn!(%problem, "cannot hand over to a member with a sound state file");
-                }
+            if let Some(member) = self.decide(false)
+                && let Err(problem) = self.hand_over_to(member).await
+            {
+                warn!(%problem, "cannot hand over to a member with a sound state file");
             }
             tokio::select! {
                 biased;

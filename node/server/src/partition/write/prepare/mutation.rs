@@ -22,26 +22,8 @@ pub(super) fn mutate(
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
     let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
-    // An action repeats the keys that it derives, and never those with a time.
-    let is_repeatable = call.caller == Caller::Action && key.time_ms().is_none();
-    match receipt::judge(&*view, scope, key, print, drawn.wall_ms, retention_ms)? {
-        Judged::New => {}
-        Judged::Refuse(mut problem) => {
-            if is_repeatable {
-                let fields = receipt::changed_fields(&*view, scope, key, &call.args)?;
-                problem.data = fields.map(|fields| serde_json::json!({ "fields": fields }));
-            }
-            return Ok((Prepared::Refuse(problem), None));
-        }
-        Judged::Replay(receipt) => {
-            let replay = Reply::Mutated {
-                receipt,
-                unkept: None,
-                replayed: true,
-                deployment: None,
-            };
-            return Ok((Prepared::Answer(replay), None));
-        }
+    if let Some(answer) = earlier_outcome(&*view, call, drawn.wall_ms, retention_ms)? {
+        return Ok((answer, None));
     }
     let hash = match application(isolates, &*view)? {
         Ok(hash) => hash,
@@ -89,7 +71,7 @@ pub(super) fn mutate(
         until_ms: receipt::until_ms(key, drawn.now_ms, declared_ms.unwrap_or(retention_ms)),
     };
     if !is_broken(Break::ReceiptOutsidePatch) {
-        match is_repeatable {
+        match is_repeatable(call) {
             true => receipt::record_with_fields(&mut patch, scope, key, &receipt, &call.args),
             false => receipt::record(&mut patch, scope, key, &receipt),
         }
@@ -101,6 +83,39 @@ pub(super) fn mutate(
         deployment: Some(hash),
     };
     Ok((commit(patch, reply), reads.map(Arc::new)))
+}
+
+/// An action repeats the keys that it derives, and never those with a time.
+fn is_repeatable(call: &Mutation) -> bool {
+    call.caller == Caller::Action && call.key.time_ms().is_none()
+}
+
+/// The response to a call whose key is not new.
+fn earlier_outcome(
+    view: &dyn View,
+    call: &Mutation,
+    wall_ms: u64,
+    retention_ms: u64,
+) -> Result<Option<Prepared>, ViewError> {
+    let (scope, key, print) = (&call.scope, &call.key, call.fingerprint);
+    Ok(
+        match receipt::judge(view, scope, key, print, wall_ms, retention_ms)? {
+            Judged::New => None,
+            Judged::Refuse(mut problem) => {
+                if is_repeatable(call) {
+                    let fields = receipt::changed_fields(view, scope, key, &call.args)?;
+                    problem.data = fields.map(|fields| serde_json::json!({ "fields": fields }));
+                }
+                Some(Prepared::Refuse(problem))
+            }
+            Judged::Replay(receipt) => Some(Prepared::Answer(Reply::Mutated {
+                receipt,
+                unkept: None,
+                replayed: true,
+                deployment: None,
+            })),
+        },
+    )
 }
 
 /// The outcome of a mutation's handler, and its read set if it failed.
