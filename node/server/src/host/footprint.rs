@@ -28,7 +28,9 @@ impl Meter {
     /// The memory that counts towards `limit` and cannot be reclaimed. If `limit` is the cgroup's,
     /// that includes its other processes.
     pub(crate) fn unreclaimable_bytes(&self, limit: u64) -> Option<u64> {
-        let own = self.host.field("/proc/self/status", "RssAnon:")? * 1024;
+        let kib = |name| self.host.field("/proc/self/status", name);
+        // Saved JavaScript heaps are shared memory.
+        let own = (kib("RssAnon:")? + kib("RssShmem:").unwrap_or(0)) * 1024;
         let cgroup = self
             .cgroup
             .as_ref()
