@@ -53,6 +53,7 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
       timeoutMs: integer("timeoutMs", 30_000, MAX_TIMEOUT_MS),
       managesPartitions: flag("managesPartitions"),
       strictRetries: flag("strictRetries"),
+      ...(options.concurrency !== undefined && { concurrency: integer("concurrency", 0, 1_000_000) }),
     };
     const retries = { attempts: integer("attempts", 10, 1_000_000), backoffMs: integer("backoffMs", 1_000, 3_600_000) };
     return { [KIND]: kind, spec, retries, handler, allow: options.allow };
@@ -100,7 +101,7 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
         if (!call) throw new TypeError("pass the tx of a mutation as the first argument to schedule, cancel or get");
         return call(made, method, value, options);
       };
-      const known = ["args", "returns", "errors", "allow", "internal", "attempts", "backoffMs"];
+      const known = ["args", "returns", "errors", "allow", "internal", "attempts", "backoffMs", "concurrency"];
       /** @type {object} */
       const made = Object.freeze({
         ...declare("action", known, args),

@@ -462,7 +462,8 @@ export interface Context {
   } | null;
   /**
    * Runs `run` and stores its result with the job, as JSON. A later attempt gets that result without
-   * running it. Each step of an action needs its own name. Outside a job, `run` always runs.
+   * running it. Each step of an action needs its own name, and its mutations need a `key`. Outside a
+   * job, `run` always runs.
    */
   step<R>(name: string, run: () => R | Promise<R>): Promise<StepResult<R>>;
   /** Runs an exported query, which sees every earlier write. `partition` needs `managesPartitions`. */
@@ -506,6 +507,8 @@ export function action<A extends Fields = {}, R = unknown>(
   definition: Omit<Definition<A, R>, "allow"> &
     RunOptions &
     RetryOptions & {
+      /** The most scheduled runs at once in each partition; unlimited by default. */
+      concurrency?: number;
       /** The end users who may call it; none by default. The rule cannot read the database. */
       allow?: "anyone" | "users" | ((caller: User, args: ObjectOf<A>) => boolean);
     },

@@ -63,6 +63,11 @@ fn retries_keep_steps_and_report_different_arguments() {
 }
 
 #[test]
+fn jobs_wait_for_room_and_outlast_a_shutdown() {
+    node_test("job-load.mjs");
+}
+
+#[test]
 fn logs_keep_errors_whole() {
     node_test("errors.mjs");
 }

@@ -59,6 +59,9 @@ pub struct Action {
     /// Whether it fails when it repeats a mutation with different arguments.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub strict_retries: bool,
+    /// The most jobs of it that run at once in a partition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<u32>,
 }
 
 impl Action {

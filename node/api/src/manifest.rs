@@ -47,7 +47,8 @@ impl Manifest {
             .values()
             .flat_map(|table| table.indexes.values());
         let mut searches = indexes.filter_map(|index| index.search.as_ref());
-        if self.actions.values().any(|action| action.strict_retries)
+        let mut actions = self.actions.values();
+        if actions.any(|action| action.strict_retries || action.concurrency.is_some())
             || searches.any(|search| search.version > 1)
         {
             return FeatureLevel::WORKFLOWS;

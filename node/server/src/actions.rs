@@ -5,6 +5,7 @@ mod budget;
 mod calls;
 mod crypto;
 pub(crate) mod fetch;
+mod memory;
 mod requests;
 mod restores;
 mod scheduled;
@@ -40,13 +41,13 @@ use crate::{
     service::Components,
     workers::{Class, Ended, Isolates, Report, Request},
 };
-pub(crate) use budget::Slot;
-use budget::{Budget, Reservation};
+use budget::Budget;
 use requests::{Context, Pending};
 use scheduled::Attempt;
 
 /// Bundles that stay in memory.
 const BUNDLES: usize = 2;
+const DRAIN_POLL: Duration = Duration::from_millis(50);
 
 /// The client API, as actions use it.
 pub(crate) trait Gateway: Send + Sync {
@@ -82,6 +83,7 @@ pub(crate) struct Actions {
     node: Arc<Components>,
     gateway: Box<dyn Gateway>,
     budget: Budget,
+    pool: memory::Pool,
     fetcher: fetch::Fetcher,
     bundles: Mutex<VecDeque<Arc<Deployment>>>,
     random: Mutex<StdRng>,
@@ -102,6 +104,7 @@ impl Actions {
                 group.options.app.actions,
                 metrics.functions.actions_running.clone(),
             ),
+            pool: memory::Pool::default(),
             fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
@@ -127,8 +130,14 @@ impl Actions {
         (half, half as usize)
     }
 
-    fn reserve(&self, bytes: usize) -> Result<Reservation, Box<Problem>> {
-        self.budget.reserve(bytes, self.memory().1)
+    /// Lets no further action start, and waits up to `limit` for the running ones.
+    pub async fn drain(&self, limit: Duration) {
+        self.budget.close();
+        let env = &self.node.group.env;
+        let deadline = env.clock.mono() + limit;
+        while !self.budget.is_idle() && env.clock.mono() < deadline {
+            env.sleep(DRAIN_POLL).await;
+        }
     }
 
     /// Runs an action for a client. It continues if the client goes away.
@@ -137,7 +146,8 @@ impl Actions {
         let (send, result) = tokio::sync::oneshot::channel();
         let (actions, name) = (self.clone(), invocation.name.clone());
         self.node.group.env.tasks.spawn_brief("action", async move {
-            let _ = send.send(actions.run(invocation, slot, std::future::pending()).await);
+            let _ = send.send(actions.run(invocation, std::future::pending()).await);
+            drop(slot);
         });
         result.await.map_err(|_| stopping())?.map_err(
             |Failed {
@@ -156,7 +166,6 @@ impl Actions {
     async fn run(
         self: &Arc<Self>,
         mut call: Invocation,
-        _slot: Slot,
         abort: impl Future<Output = Box<Problem>>,
     ) -> Result<String, Failed> {
         let (group, mut report) = (&self.node.group, Report::default());
@@ -254,20 +263,26 @@ impl Actions {
         if let Some(job) = &call.job {
             run.resume_job(job.idempotency_key(call).as_deref(), &job.steps);
         }
-        let _steps = self.reserve(call.job.as_ref().map_or(0, Attempt::steps_bytes))?;
         report.declared = true;
-        let _input = self.reserve(input.len() + variables.bytes())?;
+        let (steps_bytes, clock) = (
+            call.job.as_ref().map(Attempt::steps_bytes),
+            &group.env.clock,
+        );
+        let memory = (self.pool).account(self.memory().1, call.job.is_some(), clock.clone());
+        let bytes = input.len() + variables.bytes() + steps_bytes.unwrap_or(0);
         drop((input, variables));
         let deadline = group.now() + Duration::from_millis(declared.timeout_ms);
-        let context = Context::new(self, call, &declared, run.redactor(), deadline)?;
-        let mut pending = Pending::new(context);
+        let _input = memory.reserve(bytes).await?;
+        let context = Context::new(self, call, &declared, run.redactor(), memory, deadline)?;
+        let context = Arc::new(context);
+        let mut pending = Pending::new(context.clone());
         let steps = async {
             let result = self
-                .drive(call, run, &deployment, (&mut pending, deadline), report)
+                .drive(&context, run, &deployment, &mut pending, report)
                 .await;
             pending.finish(result.is_ok()).await.and(result)
         };
-        let ended = group.env.until(deadline, steps).await;
+        let ended = context.in_time(steps).await;
         report.console.extend(pending.take_warnings());
         match ended {
             Some(Ok(response)) if call.endpoint => {
@@ -288,13 +303,13 @@ impl Actions {
     /// Alternates between the steps of an action and its requests.
     async fn drive(
         &self,
-        call: &Invocation,
+        context: &Context,
         mut run: Run,
         deployment: &Arc<Deployment>,
-        (pending, deadline): (&mut Pending, Mono),
+        pending: &mut Pending,
         report: &mut Report,
     ) -> Result<String, Failed> {
-        let mut retained = Vec::new();
+        let call = &context.call;
         loop {
             let (bundle, heaps) = (deployment.clone(), self.memory().0);
             let work = move |isolates: &mut Isolates, deadline: &Deadline| {
@@ -302,7 +317,7 @@ impl Actions {
                 (run, step)
             };
             let step;
-            (run, step) = self.on_worker(call, deadline, work).await?;
+            (run, step) = self.on_worker(call, context.deadline(), work).await?;
             report.console.extend(pending.take_warnings());
             report.console.extend(step.console);
             pending.update(step.requests, &step.cancelled)?;
@@ -317,7 +332,7 @@ impl Actions {
             })?);
             while let Some((id, outcome)) = settled {
                 let now_ms = self.node.group.agreed_time.clock.wall_ms();
-                retained.push(self.reserve(run.settle(id, outcome?, now_ms))?);
+                context.memory.retain(run.settle(id, outcome?, now_ms))?;
                 settled = pending.next().now_or_never().flatten();
             }
         }

@@ -247,6 +247,19 @@ impl Front {
         *stopped = true;
     }
 
+    /// Refuses new actions, and waits until the running ones have ended or `limit` has passed. A
+    /// node without a grace period does not wait.
+    pub(crate) async fn drain_actions(&self, limit: Duration) {
+        let actions = self.0.actions.get().and_then(Weak::upgrade);
+        if let Some(actions) = actions.filter(|_| !self.stop_grace().is_zero()) {
+            actions.drain(limit).await;
+        }
+    }
+
+    pub(crate) fn stop_grace(&self) -> Duration {
+        self.0.settings.stop_grace
+    }
+
     /// Stops accepting connections and drains the open ones, for at most `limit`.
     pub async fn close(&self, limit: Duration) {
         if let Some(node) = self.running() {

@@ -1,4 +1,4 @@
-//! Limits the number of running actions, and the memory of their requests and responses.
+//! Limits the number of running actions.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -12,7 +12,8 @@ struct Usage {
     running: usize,
     scheduled: usize,
     by_partition: BTreeMap<Partition, usize>,
-    bytes: usize,
+    /// Whether the node is stopping.
+    is_closed: bool,
 }
 
 pub(super) struct Budget {
@@ -22,17 +23,14 @@ pub(super) struct Budget {
 }
 
 /// The right to run one action.
-pub(crate) struct Slot {
+pub(super) struct Slot {
     usage: Arc<Mutex<Usage>>,
     gauge: IntGauge,
     partition: Partition,
     scheduled: bool,
 }
 
-/// Memory that an action holds.
-pub(super) struct Reservation(Arc<Mutex<Usage>>, usize);
-
-fn overloaded(detail: String) -> Problem {
+pub(super) fn overloaded(detail: String) -> Problem {
     Problem::new(429, code::OVERLOADED, "Overloaded", detail).retryable()
 }
 
@@ -48,12 +46,21 @@ impl Budget {
     /// The number of scheduled actions that may still start. They leave half of the slots to clients.
     pub fn room_for_scheduled(&self) -> usize {
         let usage = self.usage.lock();
-        (self.limit / 2 - usage.scheduled).min(self.limit - usage.running)
+        match usage.is_closed {
+            true => 0,
+            false => (self.limit / 2 - usage.scheduled).min(self.limit - usage.running),
+        }
     }
 
     /// A named partition leaves half of the slots to the others.
     pub fn slot(&self, partition: &Partition, scheduled: bool) -> Result<Slot, Box<Problem>> {
         let mut usage = self.usage.lock();
+        if usage.is_closed {
+            let detail = "this node is stopping; use another node";
+            return Err(
+                (Problem::new(503, code::NOT_READY, "Not ready", detail).retryable()).into(),
+            );
+        }
         let (own, half) = (
             usage.by_partition.get(partition).copied().unwrap_or(0),
             self.limit / 2,
@@ -79,17 +86,13 @@ impl Budget {
         })
     }
 
-    /// Reserves memory within `limit` bytes. Large bodies leave an eighth of it to small ones.
-    pub fn reserve(&self, bytes: usize, limit: usize) -> Result<Reservation, Box<Problem>> {
-        let mut usage = self.usage.lock();
-        if usage.bytes + bytes > if bytes < 4_096 { limit } else { limit / 8 * 7 } {
-            return Err(Box::new(overloaded(format!(
-                "running actions hold all of the {limit} bytes for their inputs and responses; \
-                 let each receive less, or raise the node's memory limit"
-            ))));
-        }
-        usage.bytes += bytes;
-        Ok(Reservation(self.usage.clone(), bytes))
+    /// Lets no further action start.
+    pub fn close(&self) {
+        self.usage.lock().is_closed = true;
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.usage.lock().running == 0
     }
 }
 
@@ -106,12 +109,6 @@ impl Drop for Slot {
             usage.by_partition.insert(self.partition.clone(), own - 1);
         }
         self.gauge.dec();
-    }
-}
-
-impl Drop for Reservation {
-    fn drop(&mut self) {
-        self.0.lock().bytes -= self.1;
     }
 }
 

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Actions, broken,
-    budget::Reservation,
+    broken,
+    memory::Reservation,
     requests::{Context, Outcome},
 };
 use crate::{
@@ -148,26 +148,29 @@ struct Outgoing {
 
 /// A response body that counts against the body limit and the memory of actions.
 struct Buffer<'a> {
-    actions: &'a Actions,
+    context: &'a Context,
     bytes: Vec<u8>,
     memory: Vec<Reservation>,
 }
 
 impl<'a> Buffer<'a> {
-    fn new(actions: &'a Actions) -> Self {
+    fn new(context: &'a Context) -> Self {
         Self {
-            actions,
+            context,
             bytes: Vec::new(),
             memory: Vec::new(),
         }
     }
 
-    fn push(&mut self, chunk: &[u8]) -> Result<(), String> {
-        let fetcher = &self.actions.fetcher;
+    fn push(
+        &mut self,
+        chunk: &[u8],
+        reserved: Result<Reservation, Box<Problem>>,
+    ) -> Result<(), String> {
+        let fetcher = &self.context.actions.fetcher;
         if self.bytes.len() + chunk.len() > fetcher.body_bytes {
             return Err(fetcher.too_large("the response body"));
         }
-        let reserved = self.actions.reserve(chunk.len());
         self.memory
             .push(reserved.map_err(|problem| problem.detail)?);
         self.bytes.extend_from_slice(chunk);
@@ -181,8 +184,10 @@ impl<'a> Buffer<'a> {
             return Ok(self);
         }
         for coding in encoding::codings(headers)? {
-            let mut decoded = Self::new(self.actions);
-            coding.decode(&self.bytes, |chunk| decoded.push(chunk))?;
+            let mut decoded = Self::new(self.context);
+            coding.decode(&self.bytes, |chunk| {
+                decoded.push(chunk, self.context.memory.reserve_now(chunk.len()))
+            })?;
             self = decoded;
             headers.remove(header::CONTENT_ENCODING);
             headers.remove(header::CONTENT_LENGTH);
@@ -374,14 +379,15 @@ async fn exchange(
     }
     let (response, last) = fetcher.follow(request, &wanted.redirect).await?;
     let (mut head, mut chunks) = response.into_parts();
-    let mut body = Buffer::new(&context.actions);
+    let mut body = Buffer::new(context);
     while let Some(chunk) = chunks.try_next().await? {
-        body.push(&chunk)?;
+        body.push(&chunk, context.memory.reserve(chunk.len()).await)?;
     }
     let body = body.decoded(&mut head.headers)?;
     if let Some(integrity) = integrity {
         integrity.verify(&body.bytes)?;
     }
+    context.memory.prepay(body.memory);
     Ok(json!({
         "status": head.status.as_u16(),
         "statusText": head.status.canonical_reason().unwrap_or_default(),

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 
-use super::{Actions, Invocation, broken, calls, crypto, fetch, steps};
+use super::{Actions, Invocation, broken, calls, crypto, fetch, memory::Account, steps};
 use crate::env::{Fut, Mono};
 
 /// Requests of one action, including timers.
@@ -67,6 +67,7 @@ pub(super) struct Context {
     pub call: Arc<Invocation>,
     pub redactor: Redactor,
     pub strict_retries: bool,
+    pub memory: Account,
     /// Lines for the log of calls.
     warnings: Mutex<Vec<Line>>,
     /// The epoch of its partition when it started.
@@ -91,6 +92,7 @@ impl Context {
         call: &Arc<Invocation>,
         declared: &Action,
         redactor: &Redactor,
+        memory: Account,
         deadline: Mono,
     ) -> Result<Self, Box<Problem>> {
         Ok(Self {
@@ -99,12 +101,29 @@ impl Context {
             call: call.clone(),
             redactor: redactor.clone(),
             strict_retries: declared.strict_retries,
+            memory,
             warnings: Mutex::default(),
             manages_partitions: declared.manages_partitions,
             deadline,
             fetches: Semaphore::new(CONCURRENCY),
             calls: Semaphore::new(CONCURRENCY),
         })
+    }
+
+    /// The end of its time limit, which excludes waiting for memory.
+    pub fn deadline(&self) -> Mono {
+        self.deadline + self.memory.waited()
+    }
+
+    /// Awaits `future`; `None` once the time limit has passed.
+    pub async fn in_time<F: Future>(&self, future: F) -> Option<F::Output> {
+        let (group, mut future) = (&self.actions.node.group, std::pin::pin!(future));
+        loop {
+            let ended = group.env.until(self.deadline(), &mut future).await;
+            if ended.is_some() || self.deadline() <= group.now() {
+                return ended;
+            }
+        }
     }
 
     /// Fails if the action's partition has been deleted, because its name may be another tenant's now.
@@ -174,6 +193,8 @@ impl Context {
             }
             Request::Query(query) => {
                 let _turn = self.calls.acquire().await;
+                // A result arrives whole, so a job waits for room before it asks.
+                self.memory.reserve(0).await?;
                 calls::query(&self, query).await.map(Value::from)
             }
             Request::Mutation(mutation) => {
@@ -186,7 +207,7 @@ impl Context {
             }
             Request::Crypto(operation) => {
                 let computed = actions
-                    .on_worker(call, self.deadline, move |_, _| operation.run())
+                    .on_worker(call, self.deadline(), move |_, _| operation.run())
                     .await;
                 return Ok(computed.unwrap_or_else(|problem| Err(exception(&problem))));
             }
@@ -264,9 +285,9 @@ pub(super) struct Pending {
 }
 
 impl Pending {
-    pub fn new(context: Context) -> Self {
+    pub fn new(context: Arc<Context>) -> Self {
         Self {
-            context: Arc::new(context),
+            context,
             running: FuturesUnordered::new(),
             awaited: BTreeMap::new(),
             keys: BTreeMap::new(),
@@ -304,7 +325,7 @@ impl Pending {
             .filter_map(|text| text.as_str())
             .map(str::len)
             .sum();
-        let memory = self.context.actions.reserve(bytes)?;
+        let memory = self.context.memory.reserve_now(bytes)?;
         let request: Request = serde_json::from_value(request)
             .map_err(|why| self.broken(format!("it passed an invalid option: {why}")))?;
         let what = match &request {

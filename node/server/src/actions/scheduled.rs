@@ -11,12 +11,13 @@ use flower_api::{
 };
 use flower_engine::{LogScope, ViewError, partition::Partition};
 use flower_store::sabotage::{Fix, is_reverted};
-use futures::{StreamExt, stream::FuturesUnordered};
+use futures::{FutureExt, StreamExt, stream::FuturesUnordered};
 use serde::Deserialize;
 use serde_json::{Value, json, value::RawValue};
 use sha2::{Digest, Sha256};
+use tokio::sync::oneshot;
 
-use super::{Actions, Invocation, Slot};
+use super::{Actions, Invocation};
 use crate::{
     env::Fatal,
     partition::write::scheduler::agenda::{Agenda, Run},
@@ -93,6 +94,7 @@ impl Actions {
         let (env, consensus) = (&self.node.group.agreed_time, &self.node.group.consensus);
         let (mut applied, mut deployments) = (consensus.applied(), consensus.deployments());
         let (mut agenda, mut claims) = (Agenda::of_actions(), FuturesUnordered::new());
+        let mut jobs = FuturesUnordered::new();
         loop {
             let index = applied
                 .borrow_and_update()
@@ -101,10 +103,10 @@ impl Actions {
             let deploying = index < *deployments.borrow_and_update();
             let (now, view) = (env.clock.wall_ms(), consensus.view());
             agenda.follow(&*view, index, consensus.recent(), now)?;
-            let room = self
-                .budget
-                .room_for_scheduled()
-                .min(MAX_CLAIMS - claims.len());
+            let room = match self.pool.is_short() {
+                true => 0,
+                false => (self.budget.room_for_scheduled()).min(MAX_CLAIMS - claims.len()),
+            };
             for run in agenda.take_due(&*view, now, room)? {
                 claims.push(self.claim(run));
             }
@@ -116,7 +118,14 @@ impl Actions {
             };
             tokio::select! {
                 biased;
-                Some(run) = claims.next() => agenda.finish(&run),
+                Some((run, job)) = claims.next() => {
+                    agenda.finish(&run);
+                    if let Some(ended) = job {
+                        agenda.job_started(&run);
+                        jobs.push(FutureExt::map(ended, move |_| run));
+                    }
+                }
+                Some(run) = jobs.next() => agenda.job_ended(&run),
                 Ok(()) = deployments.changed() => {}
                 Ok(()) = applied.changed(), if deploying || agenda.has_timers => {}
                 () = env.sleep(sleep), if next.is_some() => {}
@@ -142,8 +151,8 @@ impl Actions {
             .await
     }
 
-    /// Claims the action's first due message, and starts it.
-    async fn claim(self: &Arc<Self>, run: Run) -> Run {
+    /// Claims the action's first due message, and starts it. The channel closes when it ends.
+    async fn claim(self: &Arc<Self>, run: Run) -> (Run, Option<oneshot::Receiver<()>>) {
         let (env, partition, name) = (&self.node.group.env, run.0.clone(), run.1.name.clone());
         let rollbacks = self.rollbacks(&partition);
         let claimed = async {
@@ -163,6 +172,7 @@ impl Actions {
         };
         match claimed.await {
             Some((slot, message)) => {
+                let (running, ended) = oneshot::channel();
                 let (actions, tasks) = (self.clone(), env.tasks.clone());
                 let is_restored = rollbacks.may_affect(&message.id);
                 let leased_at = message.lease["token"].as_u64();
@@ -171,20 +181,23 @@ impl Actions {
                         biased;
                         () = tasks.stopping() => {}
                         () = actions.interrupted_by_restore(&partition, leased_at, is_restored) => {}
-                        () = actions.work((&partition, &name), message, slot) => {}
+                        () = actions.work((&partition, &name), message) => {}
                     }
+                    drop((slot, running));
                 });
+                (run, Some(ended))
             }
-            None => env.sleep(PAUSE).await,
+            None => {
+                env.sleep(PAUSE).await;
+                (run, None)
+            }
         }
-        run
     }
 
     async fn work(
         self: &Arc<Self>,
         queue @ (partition, name): (&Partition, &str),
         message: Message,
-        slot: Slot,
     ) {
         let group = &self.node.group;
         let tracer = group.workers.observer().tracer();
@@ -216,7 +229,7 @@ impl Actions {
             scope,
         };
         let failed = self
-            .run(invocation, slot, self.renew(queue, &message.lease))
+            .run(invocation, self.renew(queue, &message.lease))
             .await
             .err();
         if let Some((tracer, mut span)) = tracer.zip(span) {

@@ -397,7 +397,7 @@ pub const SETTINGS: &[Setting] = &[
         "MILLISECONDS",
         "5000",
         "How long a stopping node keeps serving and forwarding requests after it reports not \
-         ready",
+         ready. With 0, it does not wait for running jobs either",
     ),
     setting(
         "limit-heap",

@@ -20,6 +20,8 @@ use crate::{
 
 /// How long calls may still run once the ports are closing.
 const CLOSE_LIMIT: Duration = Duration::from_secs(10);
+/// How long running actions may take once a shutdown has begun. A pod has 60 seconds in all.
+const ACTIONS_LIMIT: Duration = Duration::from_secs(45);
 
 /// The inputs for starting a node.
 pub struct Parts {
@@ -146,7 +148,10 @@ impl Running {
     /// When the node had failed, or the disk fails at the end.
     pub async fn stop(self) -> Result<(), Fatal> {
         self.front.prepare_stop().await;
-        self.front.close(CLOSE_LIMIT).await;
+        let front = &self.front;
+        let limit = ACTIONS_LIMIT.saturating_sub(front.stop_grace() + CLOSE_LIMIT);
+        front.drain_actions(limit).await;
+        tokio::join!(front.close(CLOSE_LIMIT), front.drain_actions(CLOSE_LIMIT));
         if let Some(service) = &self.service {
             service.components.backups.flush().await;
         }

@@ -34,6 +34,8 @@ pub(crate) struct Agenda {
     times: BTreeMap<Partition, u64>,
     by_time: BTreeSet<(u64, Partition)>,
     running: BTreeSet<Run>,
+    /// The number of jobs that have been claimed and have not ended, by partition and action.
+    jobs: BTreeMap<(Partition, String), usize>,
     /// Whether any deployment has declared jobs of its kind.
     pub has_timers: bool,
 }
@@ -91,6 +93,18 @@ impl Agenda {
     pub fn finish(&mut self, run: &Run) {
         self.running.remove(run);
         self.visit_by(&run.0, self.now);
+    }
+
+    pub fn job_started(&mut self, (partition, due): &Run) {
+        *(self.jobs.entry((partition.clone(), due.name.clone()))).or_default() += 1;
+    }
+
+    pub fn job_ended(&mut self, (partition, due): &Run) {
+        let key = (partition.clone(), due.name.clone());
+        if let Some(count) = self.jobs.remove(&key).filter(|count| *count > 1) {
+            self.jobs.insert(key, count - 1);
+        }
+        self.visit_by(partition, self.now);
     }
 
     /// Marks up to `capacity` due timers as running and returns them. Partitions take turns.
@@ -154,7 +168,17 @@ impl Agenda {
                 if is_held {
                     break;
                 }
-                let limit = found.len() + capacity;
+                let declared = manifest.actions.get(name).and_then(|one| one.concurrency);
+                let room = declared.map_or(capacity, |limit| {
+                    let claims = self.running.iter();
+                    let claims = claims.filter(|run| run.0 == *partition && run.1.name == *name);
+                    let jobs = self.jobs.get(&(partition.clone(), name.clone()));
+                    (limit as usize).saturating_sub(claims.count() + jobs.unwrap_or(&0))
+                });
+                if room == 0 {
+                    continue;
+                }
+                let limit = found.len() + room.min(capacity);
                 jobs::upcoming(view, deployment, name, |due| {
                     if due.at > now {
                         later.push(due.at);
