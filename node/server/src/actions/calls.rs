@@ -295,6 +295,10 @@ impl<'a> Sender<'a> {
             }
             group.env.sleep(pause).await;
             pause = MAX_PAUSE.min(2 * pause);
+            if let Some(context) = self.context {
+                let confirmed = context.confirm_lease_boxed().await;
+                confirmed.map_err(|failed| failed.problem)?;
+            }
         }
     }
 

@@ -9,7 +9,7 @@ use flower_store::sabotage::{Fix, is_reverted};
 use serde_json::Value;
 
 use super::{Actions, requests::Context};
-use crate::group::Group;
+use crate::{env::Fut, group::Group};
 
 impl Context {
     /// Fails if this is a job whose partition has left the group, and its lease is no longer valid.
@@ -29,6 +29,11 @@ impl Context {
             .on_queue(queue, "extend", &job.lease, Value::Null);
         let extended = extend.await.map(drop);
         extended.map_err(|problem| self.failure(&problem.code, &problem.detail))
+    }
+
+    /// [`Self::confirm_lease`] for the sender that it uses itself.
+    pub(super) fn confirm_lease_boxed(&self) -> Fut<'_, Result<(), Failed>> {
+        Box::pin(self.confirm_lease())
     }
 
     /// The number, `first` or higher, that completes the idempotency key of a mutation in `target`.
