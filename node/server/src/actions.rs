@@ -45,6 +45,9 @@ use budget::Budget;
 use requests::{Context, Pending};
 use scheduled::Attempt;
 
+/// The header of a job's mutation that has the revision of the job's lease.
+pub(crate) const LEASED_AT: &str = "flower-leased-at";
+
 /// Bundles that stay in memory.
 const BUNDLES: usize = 2;
 const DRAIN_POLL: Duration = Duration::from_millis(50);

@@ -19,7 +19,7 @@ use serde::Deserialize;
 use serde_json::{json, value::RawValue};
 use sha2::{Digest, Sha256};
 
-use super::{Actions, Invocation, requests::Context};
+use super::{Actions, Invocation, LEASED_AT, requests::Context};
 use crate::net::{otlp, problem::malformed};
 
 /// How long a call is repeated after errors that may pass, such as an election.
@@ -94,7 +94,6 @@ pub(super) async fn mutation(
             .mutate(&partition, (&call.name, &key), call.args)
             .await);
     };
-    context.confirm_lease().await?;
     let (mut faults, deadline) = (0, group.now() + PATIENCE);
     loop {
         faults = match context.key_number(&partition, &key, faults) {
@@ -118,6 +117,10 @@ pub(super) async fn mutation(
                     report_mismatch(context, &call, &reused)?;
                 }
                 (result, true)
+            }
+            Err(stale) if stale.code == code::STALE_LEASE => {
+                context.confirm_lease().await?;
+                return Ok(Err(stale));
             }
             result => (result, sender.replayed.load(Ordering::Relaxed)),
         };
@@ -228,8 +231,13 @@ impl<'a> Sender<'a> {
         args: String,
     ) -> Result<String> {
         let path = format!("/v1/p/{partition}/m/{name}");
-        self.send(&path, &[(header::IDEMPOTENCY_KEY, key)], Some(args.into()))
-            .await
+        let leased_at = self
+            .context
+            .and_then(|context| context.leased_at(partition));
+        let leased_at = leased_at.map(|revision| revision.to_string());
+        let mut headers = vec![(header::IDEMPOTENCY_KEY, key)];
+        headers.extend(leased_at.as_deref().map(|revision| (LEASED_AT, revision)));
+        self.send(&path, &headers, Some(args.into())).await
     }
 
     /// The stored outcome of a mutation; `None` if it is still running, or has ended without one.
@@ -295,10 +303,6 @@ impl<'a> Sender<'a> {
             }
             group.env.sleep(pause).await;
             pause = MAX_PAUSE.min(2 * pause);
-            if let Some(context) = self.context {
-                let confirmed = context.confirm_lease_boxed().await;
-                confirmed.map_err(|failed| failed.problem)?;
-            }
         }
     }
 

@@ -9,31 +9,27 @@ use flower_store::sabotage::{Fix, is_reverted};
 use serde_json::Value;
 
 use super::{Actions, requests::Context};
-use crate::{env::Fut, group::Group};
+use crate::group::Group;
 
 impl Context {
-    /// Fails if this is a job whose partition has left the group, and its lease is no longer valid.
-    /// This node would not notice a restore in the partition's new group.
+    /// The revision of a job's lease, for its mutations in `target`. If the partition moves, this node
+    /// does not notice a restore, so the new group compares the two.
+    pub(super) fn leased_at(&self, target: &Partition) -> Option<u64> {
+        let is_own = *target == self.call.partition && !target.is_root();
+        let job = (self.call.job.as_ref()).filter(|_| is_own)?;
+        (job.lease["token"].as_u64()).filter(|_| !is_reverted(Fix::MovedAttemptsConfirmLease))
+    }
+
+    /// Fails if this is a job whose lease is no longer valid.
     pub(super) async fn confirm_lease(&self) -> Result<(), Failed> {
         let call = &self.call;
         let Some(job) = &call.job else { return Ok(()) };
-        if call.partition.is_root()
-            || is_served(&self.actions.node.group, &call.partition)
-            || is_reverted(Fix::MovedAttemptsConfirmLease)
-        {
-            return Ok(());
-        }
         let queue = (&call.partition, &*call.name);
         let extend = self
             .actions
             .on_queue(queue, "extend", &job.lease, Value::Null);
         let extended = extend.await.map(drop);
         extended.map_err(|problem| self.failure(&problem.code, &problem.detail))
-    }
-
-    /// [`Self::confirm_lease`] for the sender that it uses itself.
-    pub(super) fn confirm_lease_boxed(&self) -> Fut<'_, Result<(), Failed>> {
-        Box::pin(self.confirm_lease())
     }
 
     /// The number, `first` or higher, that completes the idempotency key of a mutation in `target`.

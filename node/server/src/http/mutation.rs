@@ -10,9 +10,10 @@ use axum::{
 use flower_api::{
     Revision,
     access::Caller,
-    wire::{Problem, code, header},
+    wire::{Problem, ReadClass, code, header},
 };
 use flower_engine::{
+    partition::restore::Rollbacks,
     receipt::{Ended, Fingerprint, IdempotencyKey, Receipt, Scope},
     sequencer::{Mutation, Reply},
 };
@@ -74,6 +75,9 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
     let (args, permit) = args::read(&call, body).await?;
     let fingerprint = fingerprint(&call, &name, &args)?;
     let node = call.node()?;
+    if caller == Caller::Action && call.parts.headers.contains_key(proxy::PROXIED_BY) {
+        Box::pin(check_lease(&call)).await?;
+    }
     let scope = Scope {
         partition: call.partition.name().to_owned(),
         subject: call.identity.subject().to_owned(),
@@ -110,6 +114,23 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
         proxy::mark_via_follower(&call.parts.headers, &mut response);
     }
     Ok(response)
+}
+
+/// Refuses the mutation of a job that runs in the partition's previous group, if the partition has
+/// been restored since the job was claimed.
+async fn check_lease(call: &Call) -> Result<(), Box<Problem>> {
+    let Some(Ok(leased_at)) = call.header(&names::LEASED_AT)?.map(str::parse) else {
+        return Ok(());
+    };
+    let (node, partition) = (call.node()?, &call.partition);
+    let group = &node.group;
+    let view = (group.reader).view_of(partition, ReadClass::Fresh, call.deadline);
+    let view = partition.view(view.await?);
+    if group.stored(Rollbacks::of(&*view))?.latest() > Some(Revision(leased_at)) {
+        let detail = "the job's partition was restored while this attempt ran";
+        return Err(Problem::new(409, code::STALE_LEASE, "Stale lease", detail).into());
+    }
+    Ok(())
 }
 
 /// A cancellation has the fingerprint of its target, which the caller must be allowed to call.

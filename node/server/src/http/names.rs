@@ -10,6 +10,7 @@ pub(super) const DEPLOYMENT: HeaderName = HeaderName::from_static(header::DEPLOY
 pub(super) const FORWARDED_BY: HeaderName = HeaderName::from_static(header::FORWARDED_BY);
 pub(super) const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static(header::IDEMPOTENCY_KEY);
 pub(super) const KEY_MINTED: HeaderName = HeaderName::from_static(route::KEY_MINTED);
+pub(super) const LEASED_AT: HeaderName = HeaderName::from_static(crate::actions::LEASED_AT);
 pub(super) const READ: HeaderName = HeaderName::from_static(header::READ);
 pub(super) const READ_SERVED: HeaderName = HeaderName::from_static(header::READ_SERVED);
 pub(super) const RECEIPT_EXPIRES: HeaderName = HeaderName::from_static(header::RECEIPT_EXPIRES);

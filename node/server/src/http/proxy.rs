@@ -37,13 +37,14 @@ pub(super) const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxie
 const VIA_FOLLOWER: HeaderName = HeaderName::from_static("flower-via-follower");
 
 /// The request headers that are passed on.
-const REQUEST_HEADERS: [HeaderName; 9] = [
+const REQUEST_HEADERS: [HeaderName; 10] = [
     standard::AUTHORIZATION,
     standard::CONTENT_TYPE,
     standard::IF_NONE_MATCH,
     HeaderName::from_static("last-event-id"),
     names::IDEMPOTENCY_KEY,
     names::KEY_MINTED,
+    names::LEASED_AT,
     names::READ,
     otlp::TRACEPARENT,
     otlp::TRACESTATE,
