@@ -47,7 +47,9 @@ impl Origin {
     }
 }
 
-fn open(path: &Path) -> Result<(Origin, Deserializer<IoRead<BufReader<File>>>), String> {
+type Lines = Deserializer<IoRead<BufReader<File>>>;
+
+fn open(path: &Path) -> Result<(Origin, Lines), String> {
     let file = File::open(path).map_err(|why| format!("cannot read {}: {why}", path.display()))?;
     let mut lines = Deserializer::from_reader(BufReader::new(file));
     let origin = Origin::deserialize(&mut lines).map_err(|why| foreign(path, &why))?;
