@@ -1747,6 +1747,12 @@ spec:
                     required:
                     - maxSize
                     type: object
+                  checksums:
+                    description: |-
+                      Page checksums of the state files. Setting it converts them by rolling restart. When absent,
+                      existing groups stay as they are, and new ones have checksums unless their format is Plain.
+                    nullable: true
+                    type: boolean
                   compaction:
                     default:
                       enabled: true

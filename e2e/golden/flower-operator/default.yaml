@@ -6436,6 +6436,29 @@ spec:
             summary: The volume of {{ $labels.namespace }}/{{ $labels.pod }} is full
             description: '{{ $value | humanize1024 }}B are free, below the reserve. Mutations are refused if the leader or a majority is out of space.'
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerDiskFull.md
+        # It outlasts the member, which the operator can replace within a minute.
+        - alert: FlowerStorageDamaged
+          expr: |
+            max by (namespace, flower_cluster) (
+              max_over_time(flower_storage_damaged[30m])
+              or
+              max_over_time(flower_operator_cluster_condition{condition="Degraded", reason="StorageDamaged"}[30m])
+            ) == 1
+          labels:
+            severity: critical
+          annotations:
+            summary: A state file of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is damaged
+            description: A member has found damage in its data. The operator replaces it if a majority has a sound copy.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerStorageDamaged.md
+        # Busy members can be compared only now and then.
+        - alert: FlowerStatesDiffer
+          expr: max by (namespace, flower_cluster) (max_over_time(flower_operator_cluster_condition{condition="Degraded", reason="StatesDiffer"}[30m])) == 1
+          labels:
+            severity: critical
+          annotations:
+            summary: Members of {{ $labels.namespace }}/{{ $labels.flower_cluster }} hold different data
+            description: Two members have different state checksums after the same log entry. Neither is replaced.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerStatesDiffer.md
         - alert: FlowerRssNearLimit
           expr: flower_resident_bytes / flower_cgroup_limit_bytes > 0.9
           for: 5m
