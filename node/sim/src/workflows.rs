@@ -1,5 +1,5 @@
-//! Scheduled actions, timers, migrations and tenant restores, in combination with moves, rollbacks
-//! and kills. A seed or a test supplies the plan, and every run is checked against the same model.
+//! Scheduled actions, timers, migrations and tenant restores, in combination with moves, rollbacks,
+//! kills and flipped bits. A seed or a test supplies the plan, and every run is checked against the same model.
 
 mod administrator;
 mod model;
@@ -107,6 +107,16 @@ fn drive(world: &mut World, plan: &Plan, groups: &[Vec<String>]) -> Result<(), S
             return Err("liveness: the run does not end".into());
         }
     }
-    groups.iter().for_each(|hosts| world.same_state(hosts));
+    for mut hosts in groups.iter().cloned() {
+        let is_damaged = |host: &String| {
+            let node = world.registry.live(host).and_then(|live| live.consensus);
+            node.is_some_and(|node| node.view().damage().is_some())
+        };
+        if hosts.iter().any(is_damaged) {
+            sabotage::reach("member damaged");
+        }
+        hosts.retain(|host| !outages.has_damaged(host));
+        world.same_state(&hosts);
+    }
     Ok(())
 }

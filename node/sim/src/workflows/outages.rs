@@ -1,11 +1,16 @@
-//! Kills and isolates nodes at the times that the administrator's script sets.
+//! Kills, isolates and damages nodes at the times that the administrator's script sets.
 
 use std::{cell::RefCell, rc::Rc, time::Duration};
 
-use flower_store::sabotage::reach;
+use flower_store::{FileName, sabotage::reach};
+use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use super::plan::{Kill, Victim};
 use crate::{audit::now, world::World};
+
+const PAGE: usize = 4_096;
+/// Text in the rows of the application.
+const ROW_TEXT: &[u8] = br#""serial":"#;
 
 enum Event {
     Begin(Kill),
@@ -17,6 +22,7 @@ enum Event {
 struct State {
     due: Vec<(Duration, Event)>,
     has_begun: bool,
+    damaged: Vec<String>,
 }
 
 /// A handle on the outages to come.
@@ -38,6 +44,11 @@ impl Outages {
         self.0.borrow().due.is_empty()
     }
 
+    /// Whether bits were flipped on this host.
+    pub fn has_damaged(&self, host: &String) -> bool {
+        self.0.borrow().damaged.contains(host)
+    }
+
     /// Carries out the events that are due.
     pub fn apply(&self, world: &mut World, groups: &[Vec<String>]) {
         let state = &mut *self.0.borrow_mut();
@@ -48,7 +59,7 @@ impl Outages {
                 Event::Begin(kill) => {
                     state.has_begun = true;
                     let end = elapsed + Duration::from_millis(kill.down_ms);
-                    let repairs = begin(world, groups, kill).into_iter();
+                    let repairs = begin(world, groups, kill, &mut state.damaged).into_iter();
                     state.due.extend(repairs.map(|event| (end, event)));
                 }
                 Event::Restart(host) => world.start(&host),
@@ -66,7 +77,12 @@ fn others<'a>(groups: &'a [Vec<String>], host: &'a str) -> impl Iterator<Item = 
 }
 
 /// Returns the events that end the outage.
-fn begin(world: &mut World, groups: &[Vec<String>], kill: Kill) -> Vec<Event> {
+fn begin(
+    world: &mut World,
+    groups: &[Vec<String>],
+    kill: Kill,
+    damaged: &mut Vec<String>,
+) -> Vec<Event> {
     let leads = |host: &String| {
         let live = world.registry.live(host);
         live.and_then(|live| live.consensus?.elected()).is_some()
@@ -74,6 +90,10 @@ fn begin(world: &mut World, groups: &[Vec<String>], kill: Kill) -> Vec<Event> {
     let mut hosts = groups[kill.group].clone();
     hosts.retain(|host| world.places[host].up);
     hosts.retain(|host| matches!(kill.victim, Victim::Group) || leads(host));
+    if matches!(kill.victim, Victim::LeadersFile { .. }) {
+        // A former leader may not know yet, and a majority must stay sound.
+        hosts.truncate(1);
+    }
     let hit = |host: String| {
         reach("node lost");
         if matches!(kill.victim, Victim::LeadersLinks) {
@@ -82,7 +102,26 @@ fn begin(world: &mut World, groups: &[Vec<String>], kill: Kill) -> Vec<Event> {
             return Event::Reconnect(host);
         }
         world.crash(&host, kill.power);
+        if let Victim::LeadersFile { seed } = kill.victim {
+            flip_bits(world, &host, seed);
+            damaged.push(host.clone());
+        }
         Event::Restart(host)
     };
     hosts.into_iter().map(hit).collect()
+}
+
+/// Flips a bit in a row of every page that has rows, because most pages are stale copies.
+fn flip_bits(world: &World, host: &str, seed: u64) {
+    let (disk, rng) = (&world.places[host].disk, &mut StdRng::seed_from_u64(seed));
+    let file = disk.contents(FileName::State).expect("a state file");
+    for (number, page) in file.chunks(PAGE).enumerate() {
+        let mut windows = page.windows(ROW_TEXT.len());
+        if let Some(at) = windows.position(|text| text == ROW_TEXT) {
+            let byte = number * PAGE + at + ROW_TEXT.len();
+            disk.flip(FileName::State, 8 * byte as u64 + rng.random_range(0..3));
+        }
+    }
+    world.audit.say(format!("{host}: bits flipped"));
+    reach("bits flipped");
 }

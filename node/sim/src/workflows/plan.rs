@@ -27,6 +27,10 @@ pub enum Victim {
     Group,
     /// The leader keeps running, and so do its actions, but it reaches no other node.
     LeadersLinks,
+    /// The leader restarts with flipped bits in its state file, and nothing replaces it.
+    LeadersFile {
+        seed: u64,
+    },
 }
 
 /// An outage in one group.
@@ -101,6 +105,16 @@ impl Plan {
                 operations.push(Operation::Kill(random_kill(rng)));
             }
             operations.extend(generator.next(rng));
+        }
+        for group in (0..2).filter(|_| replicas > 1) {
+            let victim = Victim::LeadersFile { seed: rng.random() };
+            let kill = Kill {
+                group,
+                victim,
+                ..random_kill(rng)
+            };
+            let at = rng.random_range(4..operations.len());
+            operations.insert(at, Operation::Kill(kill));
         }
         Self {
             seed,

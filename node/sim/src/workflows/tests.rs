@@ -218,6 +218,7 @@ mod searches {
         let mut missing = BTreeSet::from([
             "application rolled back",
             "deployment waited for a secret",
+            "member damaged",
             "migration unfinished",
             "node lost",
             "service lost a response",
