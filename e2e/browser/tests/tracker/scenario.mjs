@@ -134,7 +134,7 @@ async function notify(site, { carol }) {
   }
   await openIssue(carol, FLAKY);
   const [first, second] = await site.chat.received(FLAKY, 2);
-  assert.match(first.key, /^globex\/\w+$/);
+  assert.match(first.key, /^[\da-f-]{36}$/);
   assert.deepEqual(second, first);
   await eventually(async () => {
     const failure = (await failedNotifications(site)).find(({ error }) => error.message.includes("status 503"));
