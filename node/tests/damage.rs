@@ -1,6 +1,8 @@
 //! Flipped bits in the state files of real processes.
 
-use std::{collections::BTreeSet, fs, os::unix::fs::FileExt, path::Path};
+use std::{
+    collections::BTreeSet, fs, io::Write, net::TcpStream, os::unix::fs::FileExt, path::Path,
+};
 
 use flower_api::report::{Report, Role};
 use serde_json::Value;
@@ -90,6 +92,10 @@ fn a_damaged_leader_hands_over_keeps_voting_and_spreads_nothing() {
         let (code, text) = at(&nodes[0], &["scrub"]);
         assert!(code == 1 && text.contains("is damaged"), "{text}");
         damaged(&nodes[0], false);
+        let mut stream = TcpStream::connect(("127.0.0.1", nodes[0].base)).unwrap();
+        (stream.write_all(b"GET /v1/p/_/q/balances HTTP/1.1\r\nhost: a\r\n\r\n")).unwrap();
+        let response = std::io::read_to_string(stream).unwrap();
+        assert!(response.contains("connection: close"), "{response}");
         nodes[0].report("the others lead and have passed a scrub", |report| {
             report.role == Role::Follower && report.damage().unwrap().verified_members.len() == 2
         });

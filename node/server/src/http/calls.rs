@@ -68,7 +68,8 @@ pub(super) fn router(front: Front) -> Router {
 /// Adds `Connection: close` to HTTP/1.1 responses while the node is stopping, because closing an
 /// idle connection would race with the client's next request. Does the same after rejecting an
 /// oversized body, whose unread remainder makes the connection unusable. HTTP/2 uses GOAWAY and
-/// stream resets instead.
+/// stream resets instead. A node that is not ready also closes after a call that it could not serve,
+/// so that a load balancer sends the retry elsewhere.
 async fn last_answer(State(front): State<Front>, request: Request, next: Next) -> Response {
     close_if_last(&front, request.version(), next.run(request).await)
 }
@@ -76,7 +77,9 @@ async fn last_answer(State(front): State<Front>, request: Request, next: Next) -
 pub(super) fn close_if_last(front: &Front, version: Version, mut response: Response) -> Response {
     let old = version < Version::HTTP_2;
     let unread = response.status() == StatusCode::PAYLOAD_TOO_LARGE;
-    if old && (unread || front.0.leaving.load(Ordering::Relaxed)) {
+    let unserved = matches!(response.status().as_u16(), 503 | 504)
+        && matches!(**front.0.verdict.load(), Verdict::NotReady(_));
+    if old && (unread || unserved || front.0.leaving.load(Ordering::Relaxed)) {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(CONNECTION, close);
     }
