@@ -150,6 +150,8 @@ impl Driver {
         self.until("backups resume", HEALS, |driver| {
             let statuses = driver.statuses.borrow();
             let window = statuses.last().and_then(|status| status.window);
+            // The window is empty while all remaining snapshots have the times of a fast clock.
+            let window = window.filter(|w| w.earliest_ms < w.latest_ms);
             window.is_some_and(|w| (healed_ms..=true_ms()).contains(&w.latest_ms))
         })?;
         let target_ms = true_ms() + 200;
