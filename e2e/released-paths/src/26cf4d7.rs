@@ -64,7 +64,7 @@ fields!(flower_api::export::Root { derived: _, key: _ });
 fields!(flower_api::export::Cell { derived: _, key: _, root: _, height: _, value: _, error: _ });
 fields!(flower_api::export::Counts { rows: _, receipts: _, roots: _, cells: _ });
 members!(flower_api::export::Counts { imported });
-fields!(flower_api::export::End { counts: _, sha256: _ });
+fields!(flower_api::export::End { counts: _, sha256: _, .. }); // A format that grows.
 fields!(flower_api::export::GivenUp { why: _ });
 fields!(flower_api::export::Import { fence: _, import: _, step: _ });
 variants!(flower_api::export::Step { E::Begin {0: _} | E::Page {at: _} | E::Build {most: _} | E::Finish {0: _} });
