@@ -186,6 +186,11 @@ fn a_doubtful_value_gets_a_warning_with_the_flag_for_the_other_reading() {
     ] {
         assert_eq!(notes(text, &[]), [""; 0], "{text}");
     }
+}
+
+#[test]
+fn a_time_in_another_unit_than_the_chosen_one_gets_a_warning() {
+    let seconds = FEBRUARY_1 / 1_000;
     for (unit, usual) in [("seconds", seconds), ("microseconds", FEBRUARY_1 * 1_000)] {
         let text = format!("name,at\na,{usual}\nb,{FEBRUARY_1}");
         let found = notes(&text, &["--time-unit", unit]);

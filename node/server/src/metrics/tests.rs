@@ -85,10 +85,7 @@ fn report() -> Report {
         tls: Some(tls()),
         partitioning: Some(Default::default()),
         resources: Some(resources()),
-        integrity: Some(flower_api::integrity::Integrity {
-            scrub_passed_ms: Some(1),
-            ..Default::default()
-        }),
+        integrity: Some(integrity()),
         feature_levels: None,
         capacity: Some(capacity()),
         state_checksum: String::new(),
@@ -106,6 +103,13 @@ fn report() -> Report {
             free_bytes: 5,
             reserve_bytes: 1,
         },
+    }
+}
+
+fn integrity() -> flower_api::integrity::Integrity {
+    flower_api::integrity::Integrity {
+        scrub_passed_ms: Some(1),
+        ..Default::default()
     }
 }
 
