@@ -93,7 +93,7 @@ fn a_damaged_leader_hands_over_keeps_voting_and_spreads_nothing() {
         assert!(code == 1 && text.contains("is damaged"), "{text}");
         damaged(&nodes[0], false);
         let mut stream = TcpStream::connect(("127.0.0.1", nodes[0].base)).unwrap();
-        (stream.write_all(b"GET /v1/p/_/q/balances HTTP/1.1\r\nhost: a\r\n\r\n")).unwrap();
+        (stream.write_all(b"GET /v1/p/_/q/balances HTTP/1.1\r\nhost: localhost\r\n\r\n")).unwrap();
         let response = std::io::read_to_string(stream).unwrap();
         assert!(response.contains("connection: close"), "{response}");
         nodes[0].report("the others lead and have passed a scrub", |report| {
