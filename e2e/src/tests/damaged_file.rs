@@ -44,7 +44,7 @@ async fn run(fixture: Fixture) -> Result<String> {
             .iter()
             .map(|event| json!([event["message"], event["note"]]).to_string());
         let found = texts.any(|text| text.contains("its state file is damaged"));
-        found.then_some(()).context("there is none")
+        found.then_some(()).context("no such event exists")
     })
     .await?;
     let history = work.finish().await?;

@@ -7,7 +7,7 @@ use crate::{
     report::{Lifecycle, Report},
 };
 
-/// What a node knows about its state file.
+/// The results of the checks on a node's state file.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Integrity {
@@ -30,7 +30,7 @@ pub struct Integrity {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Damage {
-    /// What was found first.
+    /// A description of the first damage found.
     pub why: String,
     /// Whether the node still serves calls, because no other member can.
     pub serving: bool,

@@ -238,7 +238,7 @@ mod searches {
     use super::*;
 
     #[test]
-    #[ignore = "a search"]
+    #[ignore = "a search; `cargo e2e test --part injected-bugs` runs it"]
     fn damage_is_contained_under_many_seeds() {
         for seed in 3..33 {
             assert_eq!(
@@ -250,7 +250,7 @@ mod searches {
     }
 
     #[test]
-    #[ignore = "a search"]
+    #[ignore = "a search; `cargo e2e test --part injected-bugs` runs it"]
     fn unverified_pages_and_a_damaged_leader_are_caught() {
         let found = |fix, victims| (1..9).find_map(|seed| play(seed, victims, Some(fix)).err());
         let wrong = found(Fix::PagesVerified, 1).expect("the bug is not found");

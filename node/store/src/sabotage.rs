@@ -131,7 +131,7 @@ pub enum Fix {
     MigrationsReplayInOrder,
     /// A bundle becomes active only when every node has its variables.
     VariablesOnAllNodes,
-    /// An attempt whose partition has moved confirms its lease before each mutation.
+    /// A moved partition's new group checks the lease of each mutation from an earlier attempt.
     MovedAttemptsConfirmLease,
 }
 

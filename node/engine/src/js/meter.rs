@@ -31,7 +31,7 @@ pub(super) enum Stop {
     Cell,
 }
 
-/// What an action has used so far.
+/// An action's gas and console output so far.
 #[derive(Default)]
 pub(super) struct Account {
     operations: u64,

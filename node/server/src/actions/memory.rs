@@ -123,7 +123,7 @@ pub(super) struct Account {
     number: u64,
     is_job: bool,
     clock: Arc<dyn Clock>,
-    /// What it keeps until it ends, and how much of that was reserved in advance and is unused.
+    /// The reservations that last until it ends, and their prepaid bytes that are still unused.
     retained: Mutex<(Vec<Reservation>, usize)>,
     waits: Mutex<Waits>,
 }

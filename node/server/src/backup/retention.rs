@@ -27,8 +27,9 @@ impl Catalog {
 
     /// The oldest snapshot needed to restore the last `retention_ms`, if one is that old.
     ///
-    /// Older ones are deleted, so it must have been verified. It must be that old by the store's clock and by the leader's. For the latter, the time from
-    /// one snapshot to the next counts only as far as the schedule explains it.
+    /// Older ones are deleted, so it must have been verified. It must be that old by the store's
+    /// clock and by the leader's. For the latter, the time from one snapshot to the next counts only
+    /// as far as the schedule explains it.
     pub(super) fn oldest_needed(
         &self,
         schedule: &Schedule,

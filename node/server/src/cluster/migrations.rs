@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::{Coordinator, Result, locate::SURVEY, rpc::Request};
 use crate::env::Mono;
 
-/// What a group has of the history.
+/// The status of a group's copy of the migration history.
 #[derive(Serialize, Deserialize)]
 pub(super) struct HistoryStatus {
     version: u64,

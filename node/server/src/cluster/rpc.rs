@@ -84,7 +84,7 @@ pub(super) enum Request {
     OwnVariables(Declarations),
     /// The partitions in which a deployment would leave rows unmigrated.
     SurveyMigrations(MigrationSurvey),
-    /// What the group has of the cluster's history of migrations.
+    /// The status of the group's copy of the migration history.
     MigrationHistory,
 }
 

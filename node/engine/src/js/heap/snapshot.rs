@@ -154,7 +154,7 @@ impl Blocks {
         true
     }
 
-    /// Sets the heap's state aside, and restores the snapshot; `None` if there is none.
+    /// Suspends the heap's state and restores the snapshot. Returns `None` without a snapshot.
     ///
     /// # Safety
     /// As for [`Self::restore_snapshot`].
