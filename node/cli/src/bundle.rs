@@ -12,6 +12,7 @@ use flower_api::{
     admin::{Deployed, Fence},
     limits,
     manifest::Manifest,
+    partitions::WARNING,
 };
 use flower_engine::{
     js,
@@ -114,12 +115,14 @@ pub(crate) fn errors(found: &Found) -> Vec<String> {
 /// A human-readable summary of a deployment.
 pub(crate) fn describe(deployed: &Deployed) -> String {
     let hash: String = deployed.hash.chars().take(12).collect();
-    if !deployed.changed {
-        return format!("{hash} is already active; nothing changed");
-    }
-    let mut text = format!("{hash} is active");
+    let mut text = match deployed.changed {
+        true => format!("{hash} is active"),
+        false => format!("{hash} is already active; nothing changed"),
+    };
     for change in &deployed.changes {
-        text += &format!("\n  {change}");
+        if deployed.changed || change.starts_with(WARNING) {
+            text += &format!("\n  {change}");
+        }
     }
     text
 }

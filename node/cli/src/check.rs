@@ -1,12 +1,13 @@
 //! `flower check`: inspects a bundle without deploying it.
 
 use std::{
+    cmp::Reverse,
     fs,
     path::{Path, PathBuf},
 };
 
 use clap::Args;
-use flower_api::manifest::Manifest;
+use flower_api::{manifest::Manifest, partitions::WARNING};
 use flower_engine::{
     Deployment, Isolate,
     deploy::{Difference, Impact, Inputs, compare_with},
@@ -33,6 +34,16 @@ pub(super) struct CheckArgs {
     at: AdminTarget,
 }
 
+/// The packages that the text output lists.
+const LISTED_PACKAGES: usize = 5;
+
+/// An npm package, and the size of its code in the bundle.
+#[derive(Debug, Serialize)]
+struct Package {
+    name: String,
+    bytes: usize,
+}
+
 /// The findings.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -44,6 +55,11 @@ struct Report {
     heap_limit: u64,
     gas: u64,
     gas_limit: u64,
+    /// Largest first.
+    packages: Vec<Package>,
+    /// Present if calls would have to load the bundle again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reload_warning: Option<String>,
     manifest: Manifest,
     #[serde(flatten)]
     found: Found,
@@ -63,8 +79,9 @@ struct Against {
 pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure> {
     let source = bundle::given(&args.app).map_err(Failure::here)?;
     let limits = CallLimits::default();
-    let manifest = js::inspect(&source, &limits.engine(), &js::Deadline::never())
-        .map_err(|why| Failure::here(why.to_string()))?;
+    let (manifest, reload_warning) =
+        js::inspect_with_warning(&source, &limits.engine(), &js::Deadline::never(), false)
+            .map_err(|why| Failure::here(why.to_string()))?;
     let deployment = Deployment::fresh(&source, manifest.clone());
     let hash = deployment.hash.clone();
     let isolate = Isolate::new(deployment.into(), &limits.engine())
@@ -83,6 +100,8 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
         heap_limit: limits.heap,
         gas: isolate.gas(),
         gas_limit: limits.gas,
+        packages: packages(&source),
+        reload_warning,
         found,
         manifest,
         against,
@@ -106,6 +125,13 @@ pub(super) async fn check(args: CheckArgs, output: Output) -> Result<(), Failure
              rows do not match the new schema"
         ))),
     }
+}
+
+fn packages(source: &str) -> Vec<Package> {
+    let sizes = js::source_map::package_bytes(source).into_iter();
+    let mut packages = Vec::from_iter(sizes.map(|(name, bytes)| Package { name, bytes }));
+    packages.sort_by_key(|package| Reverse(package.bytes));
+    packages
 }
 
 fn emit(app: &Path, source: &str, file: &Path) -> Result<(), String> {
@@ -176,6 +202,15 @@ fn print(report: &Report) {
         report.gas,
         report.gas_limit,
     ));
+    if !report.packages.is_empty() {
+        let largest = (report.packages.iter().take(LISTED_PACKAGES))
+            .map(|Package { name, bytes }| format!("{name} {}", print::bytes(*bytes as u64)));
+        let largest = print::printable(&Vec::from_iter(largest).join(", "));
+        print::line(format_args!("  largest packages: {largest}"));
+    }
+    if let Some(warning) = &report.reload_warning {
+        print::line(format_args!("  {WARNING}{warning}"));
+    }
     let names = |names: Vec<&String>| match names.is_empty() {
         true => "none".to_owned(),
         false => names.into_iter().cloned().collect::<Vec<_>>().join(", "),

@@ -32,6 +32,7 @@ pub use crate::{
     error::CallError,
     limits::{Cost, Deadline, Limits, Stamp},
 };
+use isolate::Inspection;
 pub use isolate::Isolate;
 
 #[cfg(test)]
@@ -92,7 +93,7 @@ pub fn inspect(
     limits: &Limits,
     deadline: &Deadline,
 ) -> Result<Manifest, BundleError> {
-    isolate::inspect(source, limits, deadline, bundle::Origin::New)
+    Ok(Inspection::of(source, limits, deadline, bundle::Origin::New)?.manifest)
 }
 
 /// Like [`inspect`], for a bundle that was deployed before, such as the one in an export. It
@@ -105,5 +106,25 @@ pub fn inspect_stored(
     limits: &Limits,
     deadline: &Deadline,
 ) -> Result<Manifest, BundleError> {
-    isolate::inspect(source, limits, deadline, bundle::Origin::Stored)
+    Ok(Inspection::of(source, limits, deadline, bundle::Origin::Stored)?.manifest)
+}
+
+/// Like [`inspect`], or [`inspect_stored`] if `is_stored`. Also returns a warning if calls would have
+/// to load the bundle again under these limits.
+///
+/// # Errors
+/// If the bundle does not load or its declarations are invalid.
+pub fn inspect_with_warning(
+    source: &str,
+    limits: &Limits,
+    deadline: &Deadline,
+    is_stored: bool,
+) -> Result<(Manifest, Option<String>), BundleError> {
+    let origin = match is_stored {
+        true => bundle::Origin::Stored,
+        false => bundle::Origin::New,
+    };
+    let inspection = Inspection::of(source, limits, deadline, origin)?;
+    let warning = inspection.reload_warning();
+    Ok((inspection.manifest, warning))
 }

@@ -77,6 +77,22 @@ test("warnings name source files and spare harmless library code", (t) => {
   assert.ok(!existsSync(path("out.js")));
 });
 
+test("flower check lists the largest packages", (t) => {
+  const text = (bytes) => `export default "${"x".repeat(bytes)}";`;
+  const { run } = project(t, {
+    "node_modules/small/index.js": text(1_000),
+    "node_modules/@scope/large/index.js": 'export { default as a } from "./lib/a.js"; export { default as b } from "nested";',
+    "node_modules/@scope/large/lib/a.js": text(30_000),
+    "node_modules/@scope/large/node_modules/nested/index.js": text(5_000),
+    "app.js": `import { query } from "@flower/sdk"; import small from "small"; import { a, b } from "@scope/large";
+      export const all = query({}, () => [small, a, b, "${"y".repeat(9_000)}"]);`,
+  });
+  const { packages } = JSON.parse(run("flower check app.js --output json"));
+  const sizes = packages.map(({ name, bytes }) => `${name} ${Math.floor(bytes / 1_000)}`);
+  assert.deepEqual(sizes, ["@scope/large 30", "nested 5", "small 1"]);
+  assert.match(run("flower check app.js"), /largest packages: @scope\/large 29\.\d+ KiB, nested .*, small /);
+});
+
 test("flower dev follows every input and recovers from a failed build", { timeout: 300_000 }, async (t) => {
   const { path, write } = project(t, { "app.ts": APP, "lib/value.ts": "export const value = () => 1;" });
   const port = await reservePorts();

@@ -2,22 +2,17 @@
 //! once, evaluates calls under limits, and reports when it must be replaced.
 
 mod actions;
+mod inspection;
 mod owner;
 mod timers;
 mod waiting;
 
 use std::{cell::RefCell, rc::Rc, sync::Arc};
 
-use flower_api::{
-    access::Caller,
-    limits,
-    logs::Line,
-    manifest::{FunctionKind, Manifest},
-    wire::code,
-};
+use flower_api::{access::Caller, logs::Line, manifest::FunctionKind, wire::code};
 
 use super::{
-    BundleError, Cost, Deadline, Evaluated, Limits, Stamp, bundle,
+    BundleError, Cost, Deadline, Evaluated, Limits, Stamp,
     calls::{self, Failure},
     engine::{Engine, Outcome},
     host::{Running, Slot},
@@ -31,7 +26,6 @@ use crate::{
     },
     deploy::{self, Build, Deployment, PageTask},
     error::CallError,
-    limits::setting,
     problem,
     txn::{
         cursor::BAD_CURSOR,
@@ -40,10 +34,9 @@ use crate::{
     },
 };
 
+pub(super) use inspection::Inspection;
 use owner::Owner;
 
-/// The hard limit on a bundle's size. The caller enforces the configured limit, which may be lower.
-const LARGEST_BUNDLE: u64 = 2 * limits::BUNDLE_BYTES;
 /// Calls after which an isolate is replaced. Reloading delays the queued calls by milliseconds.
 const MOST_CALLS: u32 = 100_000;
 /// Calls after which the memory of an isolate is measured, even without a reset.
@@ -330,6 +323,7 @@ impl Isolate {
         self.spent |= self.meter.stopped().is_some()
             || matches!(outcome, Outcome::Broken(_))
             || self.engine.has_jobs();
+        self.free_retained();
         (outcome, running)
     }
 
@@ -395,15 +389,25 @@ impl Isolate {
     }
 
     /// Whether this isolate must be replaced: it has served 100,000 calls, ran out of memory, was
-    /// interrupted, has pending promise jobs, or retains too much memory.
+    /// interrupted, has pending promise jobs, or has given up its snapshot for lack of memory.
     pub fn must_recycle(&self) -> bool {
-        let (limit, loaded) = (self.limits.heap_bytes, self.engine.loaded_bytes());
-        // A large bundle may still retain a quarter of what it leaves free.
-        let retained = (limit / 2).max(loaded + limit.saturating_sub(loaded) / 4);
         self.spent
             || self.calls >= MOST_CALLS
-            || self.heap_bytes() > retained
+            || self.retains_too_much()
             || self.engine.snapshot_bytes().is_none()
+    }
+
+    fn retains_too_much(&self) -> bool {
+        let (limit, loaded) = (self.limits.heap_bytes, self.engine.loaded_bytes());
+        // A large bundle may still retain a quarter of what it leaves free.
+        self.heap_bytes() > (limit / 2).max(loaded + limit.saturating_sub(loaded) / 4)
+    }
+
+    /// Resets a heap that has filled with garbage or module state, which spares it a reload.
+    fn free_retained(&mut self) {
+        if !self.spent && self.retains_too_much() && self.engine.reset() {
+            self.owner = None;
+        }
     }
 
     /// The exception of the last call, if it failed as `internal`. It has already been logged under
@@ -475,29 +479,4 @@ fn unbuilt(error: DbError) -> CallError {
         DbError::BadCursor => BAD_CURSOR.to_owned(),
     };
     CallError::Refused(problem::internal(format!("derived values: {why}")))
-}
-
-pub(super) fn inspect(
-    source: &str,
-    limits: &Limits,
-    deadline: &Deadline,
-    origin: bundle::Origin,
-) -> Result<Manifest, BundleError> {
-    let (bytes, most) = (source.len() as u64, LARGEST_BUNDLE);
-    if bytes > most {
-        let setting = setting::BUNDLE;
-        return Err(BundleError::one(format!(
-            "the bundle has {bytes} bytes; the hard limit is {most}, regardless of {setting}"
-        )));
-    }
-    let meter = Rc::new(Meter::new(limits));
-    let slot: Slot = Rc::new(RefCell::new(None));
-    meter.begin(limits, deadline);
-    let engine = Engine::new(&meter, &slot, source)?;
-    engine.load(source)?;
-    let manifest = bundle::manifest(&engine.describe()?, origin)?;
-    // Do everything that an isolate does, so that a bundle that passes inspection can be served.
-    engine.serve(&manifest)?;
-    tracing::debug!(heap = meter.heap(), gas = meter.gas(), "inspected a bundle");
-    Ok(manifest)
 }

@@ -1,6 +1,6 @@
 //! Maps positions in a bundle to its source files, through an inline source map.
 
-use std::{cell::OnceCell, fmt, sync::Arc};
+use std::{cell::OnceCell, collections::BTreeMap, fmt, sync::Arc};
 
 use sourcemap::{DecodedMap, SourceMapBuilder};
 
@@ -21,6 +21,37 @@ pub(crate) fn split(bundle: &str) -> (&str, &str) {
 /// Whether a source file belongs to an installed package.
 pub(crate) fn is_library(file: &str) -> bool {
     file.contains("node_modules/")
+}
+
+/// The installed package that a source file belongs to.
+fn package(file: &str) -> Option<&str> {
+    let (_, path) = file.rsplit_once("node_modules/")?;
+    let mut slashes = path.match_indices('/').map(|(at, _)| at);
+    Some(&path[..slashes.nth(usize::from(path.starts_with('@')))?])
+}
+
+/// The bytes of a bundle's code that come from each installed package. Empty without a source map.
+pub fn package_bytes(bundle: &str) -> BTreeMap<String, usize> {
+    let (code, url) = split(bundle);
+    let mut sizes = BTreeMap::new();
+    let Some(map) = decode(url) else {
+        return sizes;
+    };
+    let breaks = code.match_indices('\n').map(|(at, _)| at + 1);
+    let lines: Vec<usize> = std::iter::once(0).chain(breaks).collect();
+    // Columns count UTF-16 units, which is close enough to bytes.
+    let start = |(line, column): (u32, u32)| match lines.get(line as usize) {
+        Some(line) => code.len().min(line + column as usize),
+        None => code.len(),
+    };
+    let ends = map.tokens().skip(1).map(|next| start(next.get_dst()));
+    for (token, end) in map.tokens().zip(ends.chain([code.len()])) {
+        if let Some(name) = token.get_source().and_then(package) {
+            let bytes = end.saturating_sub(start(token.get_dst()));
+            *sizes.entry(name.to_owned()).or_default() += bytes;
+        }
+    }
+    sizes
 }
 
 fn decode(url: &str) -> Option<sourcemap::SourceMap> {

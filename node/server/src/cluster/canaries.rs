@@ -35,7 +35,7 @@ impl Deployer {
         let cluster = &self.cluster;
         cluster.inspect_canaries(&call.partitions, deadline).await?;
         let source: Arc<str> = call.source.into();
-        let manifest = self.inspect_bundle(&source, deadline).await?;
+        let (manifest, _) = self.inspect_bundle(&source, deadline).await?;
         if !call.partial {
             self.validate_partitions(&source, &manifest, deadline)
                 .await?;

@@ -6,11 +6,12 @@ use std::{sync::Arc, time::Duration};
 use flower_api::{
     admin::{self, Deploy, Deployed},
     manifest::Manifest,
+    partitions::WARNING,
     report::BuildInfo,
     wire::{Problem, code},
 };
 use flower_engine::{
-    Deployment, View, ViewError, deploy,
+    Deployment, View, ViewError, deploy, js,
     sequencer::{Command, Reply},
 };
 use parking_lot::Mutex;
@@ -71,14 +72,15 @@ impl Deployer {
         self.admit_bundle(&call.source)?;
         self.group.act_for(&call.fence, deadline).await?;
         let source: Arc<str> = call.source.into();
-        let manifest = self.inspect_bundle(&source, deadline).await?;
+        let (manifest, reloads) = self.inspect_bundle(&source, deadline).await?;
         let work = Command::Deploy {
             source,
             manifest,
             managed_by: call.managed_by,
             seen: call.fence.deployment,
         };
-        let warnings = self.validate(reach, &work, deadline).await?;
+        let mut warnings = self.validate(reach, &work, deadline).await?;
+        warnings.extend(reloads);
         match self.group.lead_gated(work, deadline).await? {
             Reply::Deployed {
                 hash,
@@ -152,20 +154,21 @@ impl Deployer {
         Ok(())
     }
 
+    /// A bundle's declarations, and a warning if calls would have to load it again.
     pub(super) async fn inspect_bundle(
         &self,
         source: &Arc<str>,
         deadline: Mono,
-    ) -> Result<Arc<Manifest>, Box<Problem>> {
+    ) -> Result<(Arc<Manifest>, Option<String>), Box<Problem>> {
         let inspected = source.clone();
         // The operator and `flower dev` send the stored bundle again, which must keep working.
         let stored = deploy::is_deployed(&*self.group.consensus.view(), source)
             .map_err(|e| unreadable(&self.group.env.tasks, &e))?;
-        let inspect = move |isolates: &mut Isolates, deadline: &_| match stored {
-            true => isolates.inspect_stored(&inspected, deadline),
-            false => isolates.inspect(&inspected, deadline),
+        let limits = *self.group.workers.limits();
+        let inspect = move |_: &mut Isolates, deadline: &_| {
+            js::inspect_with_warning(&inspected, &limits, deadline, stored)
         };
-        let manifest = self
+        let (manifest, reloads) = self
             .group
             .workers
             .load(deadline, inspect)
@@ -173,7 +176,11 @@ impl Deployer {
             .map_err(|why| Box::new(bad_bundle(&why.problems.join("; "))))?;
         let hash = Deployment::fresh(source, manifest.clone()).hash;
         self.check_variables(&hash, &manifest, deadline).await?;
-        Ok(Arc::new(manifest))
+        if let Some(warning) = &reloads {
+            warn!(hash, "{warning}");
+        }
+        let reloads = reloads.map(|warning| format!("{WARNING}{warning}"));
+        Ok((Arc::new(manifest), reloads))
     }
 
     /// Waits until the bundle is active.

@@ -43,9 +43,11 @@ impl Deployer {
     pub(crate) async fn stage(&self, call: Stage, deadline: Mono) -> Result<Deployed> {
         self.admit_bundle(&call.source)?;
         let source = call.source.into();
-        let manifest = self.inspect_bundle(&source, deadline).await?;
-        self.start_deployment(Command::Stage(source, manifest), deadline)
-            .await
+        let (manifest, reloads) = self.inspect_bundle(&source, deadline).await?;
+        let work = Command::Stage(source, manifest);
+        let mut deployed = self.start_deployment(work, deadline).await?;
+        deployed.changes.extend(reloads);
+        Ok(deployed)
     }
 
     pub(crate) async fn activate(

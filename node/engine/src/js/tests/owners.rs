@@ -168,6 +168,24 @@ fn a_large_bundle_shares_its_pages_with_the_snapshot_and_is_not_reloaded() {
     assert!(extra < 1 << 20, "{extra}");
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+fn garbage_beside_a_large_bundle_does_not_cause_a_reload() {
+    let limits = Limits {
+        heap_bytes: 8 << 20,
+        ..Limits::default()
+    };
+    let litter = "export const litter = mutation({}, () => {
+        const cycle = { bytes: new Uint8Array(100_000) };
+        cycle.self = cycle;
+    });";
+    let mut world = world_with(&(with_library(3) + litter), limits);
+    for n in 0..100 {
+        world.mutate("litter", json!({}));
+        assert!(!world.isolate.must_recycle(), "after {n} calls");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 

@@ -1,0 +1,81 @@
+//! Loads a bundle in a throwaway engine, to check it before it is deployed.
+
+use std::{cell::RefCell, rc::Rc};
+
+use flower_api::{
+    limits::{self, MIB},
+    manifest::Manifest,
+};
+
+use crate::{
+    js::{BundleError, Deadline, Limits, bundle, engine::Engine, host::Slot, meter::Meter},
+    limits::setting,
+};
+
+/// The hard limit on a bundle's size. The caller enforces the configured limit, which may be lower.
+const LARGEST_BUNDLE: u64 = 2 * limits::BUNDLE_BYTES;
+
+/// A bundle that has loaded.
+pub(in crate::js) struct Inspection {
+    engine: Engine,
+    meter: Rc<Meter>,
+    pub manifest: Manifest,
+}
+
+impl Inspection {
+    pub fn of(
+        source: &str,
+        limits: &Limits,
+        deadline: &Deadline,
+        origin: bundle::Origin,
+    ) -> Result<Self, BundleError> {
+        let (bytes, most) = (source.len() as u64, LARGEST_BUNDLE);
+        if bytes > most {
+            let setting = setting::BUNDLE;
+            return Err(BundleError::one(format!(
+                "the bundle has {bytes} bytes; the hard limit is {most}, regardless of {setting}"
+            )));
+        }
+        let meter = Rc::new(Meter::new(limits));
+        let slot: Slot = Rc::new(RefCell::new(None));
+        meter.begin(limits, deadline);
+        let engine = Engine::new(&meter, &slot, source)?;
+        engine.load(source)?;
+        let manifest = bundle::manifest(&engine.describe()?, origin)?;
+        // Do everything that an isolate does, so that a bundle that passes inspection can be served.
+        engine.serve(&manifest)?;
+        tracing::debug!(heap = meter.heap(), gas = meter.gas(), "inspected a bundle");
+        Ok(Self {
+            engine,
+            meter,
+            manifest,
+        })
+    }
+
+    /// A warning if the heap limit leaves too little beside the bundle's snapshot. Calls then take
+    /// the snapshot's memory, and the bundle is loaded again after each.
+    pub fn reload_warning(&self) -> Option<String> {
+        let limit = self.meter.heap_limit();
+        if self.meter.heap() < limit / 4 {
+            return None;
+        }
+        self.engine.save();
+        let heap = self.meter.heap();
+        // What a modest call allocates, and the pages of the bundle that it writes.
+        let needed = MIB + heap / 8;
+        let calls = match self.engine.snapshot_bytes() {
+            Some(snapshot) if heap + snapshot + needed <= limit => return None,
+            Some(_) => "all but the smallest calls load",
+            None => "every call loads",
+        };
+        Some(format!(
+            "the bundle fills {:.1} of the {:.1} MiB of a JavaScript heap, so {calls} it again, \
+             which is slow; raise {} to {}Mi or import less (`flower check` lists the largest \
+             packages)",
+            heap as f64 / MIB as f64,
+            limit as f64 / MIB as f64,
+            setting::HEAP,
+            (5 * heap / 2 + needed).div_ceil(MIB),
+        ))
+    }
+}
