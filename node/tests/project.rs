@@ -68,6 +68,11 @@ fn jobs_wait_for_room_and_outlast_a_shutdown() {
 }
 
 #[test]
+fn tenants_share_the_memory_and_threads_of_actions() {
+    node_test("action-load.mjs");
+}
+
+#[test]
 fn logs_keep_errors_whole() {
     node_test("errors.mjs");
 }

@@ -1,6 +1,7 @@
 //! Splits a memory limit into caches, heaps and headroom. The node uses this at startup, and the
 //! operator uses it to reject a spec that cannot fit.
 
+mod actions;
 mod profile;
 
 use std::ops::RangeInclusive;
@@ -9,6 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{GIB, HEAP_BYTES, KIB, MIB, parse_bytes};
+pub use actions::ActionPlan;
 pub use profile::Profile;
 use profile::Reserved;
 
@@ -335,9 +337,8 @@ pub fn resplit(
     })
 }
 
-/// The memory of waiting actions: their requests, responses and idle heaps. It comes out of the
-/// headroom, as does the heap of the action that is executing, so a limit that fits an application
-/// without actions also fits one with them.
+/// The least memory of waiting actions: their requests, responses and idle heaps. [`ActionPlan`] adds
+/// what the limit has to spare.
 pub fn actions_bytes(limit: u64) -> u64 {
     (limit / 16).clamp(4 * MIB, GIB)
 }

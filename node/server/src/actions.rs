@@ -1,11 +1,13 @@
-//! Runs actions and HTTP endpoints. An action alternates between steps of JavaScript, on a worker
-//! that runs nothing else, and waiting for its requests, which takes no worker and no heap.
+//! Runs actions and HTTP endpoints. An action alternates between steps of JavaScript, on threads
+//! that run nothing else, and waiting for its requests, which takes no thread.
 
 mod budget;
 mod calls;
 mod crypto;
+mod driver;
 pub(crate) mod fetch;
 mod memory;
+mod own_heaps;
 mod requests;
 mod restores;
 mod scheduled;
@@ -19,29 +21,29 @@ use flower_api::{
     actions::TIMED_OUT,
     limits::MIB,
     logs::Kind,
-    sizing,
+    sizing::{self, ActionPlan, CachePolicy, Workload},
     wire::{Problem, code},
 };
 use flower_engine::{
-    Deadline, Deployment, LogScope, deploy,
-    fair::Account,
+    Deployment, LogScope, deploy,
     js::action::{Failed, Run, Start},
     partition::Partition,
 };
-use futures::FutureExt;
 use parking_lot::Mutex;
 use prometheus::IntCounter;
 use rand::{Rng, rngs::StdRng};
 
 use crate::{
-    env::{Fut, Mono},
+    env::Fut,
     group::variables,
     metrics::Metrics,
     partition::write::prepare::no_application,
     service::Components,
-    workers::{Class, Ended, Isolates, Report, Request},
+    workers::{Ended, Report},
 };
 use budget::Budget;
+use driver::Driver;
+use own_heaps::OwnHeaps;
 use requests::{Context, Pending};
 use scheduled::Attempt;
 
@@ -87,6 +89,7 @@ pub(crate) struct Actions {
     gateway: Box<dyn Gateway>,
     budget: Budget,
     pool: memory::Pool,
+    own_heaps: OwnHeaps,
     fetcher: fetch::Fetcher,
     bundles: Mutex<VecDeque<Arc<Deployment>>>,
     random: Mutex<StdRng>,
@@ -108,6 +111,11 @@ impl Actions {
                 metrics.functions.actions_running.clone(),
             ),
             pool: memory::Pool::default(),
+            own_heaps: OwnHeaps::new(
+                &group.action_workers,
+                group.settings.limits.heap_bytes,
+                group.options.app.body_bytes as u64,
+            ),
             fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
@@ -122,15 +130,13 @@ impl Actions {
         actions
     }
 
-    /// The memory for the heaps of waiting actions, and that for their requests and responses.
-    fn memory(&self) -> (u64, usize) {
-        let limit = self
-            .node
-            .capacity
-            .plan()
-            .map_or(512 * MIB, |plan| plan.limit_bytes);
-        let half = sizing::actions_bytes(limit) / 2;
-        (half, half as usize)
+    /// The threads and the memory of actions. A node without a plan has that of the default limit.
+    fn plan(&self) -> ActionPlan {
+        let default = || sizing::split(512 * MIB, CachePolicy::default(), Workload::default()).ok();
+        let plan = self.node.capacity.plan().or_else(default);
+        let plan = plan.expect("the default settings fit the default limit");
+        let settings = &self.node.group.settings;
+        ActionPlan::of(&plan, settings.workers, settings.limits.heap_bytes)
     }
 
     /// Lets no further action start, and waits up to `limit` for the running ones.
@@ -271,7 +277,8 @@ impl Actions {
             call.job.as_ref().map(Attempt::steps_bytes),
             &group.env.clock,
         );
-        let memory = (self.pool).account(self.memory().1, call.job.is_some(), clock.clone());
+        let limit = self.plan().data_bytes as usize;
+        let memory = (self.pool).account(limit, &call.partition, call.job.is_some(), clock.clone());
         let bytes = input.len() + variables.bytes() + steps_bytes.unwrap_or(0);
         drop((input, variables));
         let deadline = group.now() + Duration::from_millis(declared.timeout_ms);
@@ -280,9 +287,8 @@ impl Actions {
         let context = Arc::new(context);
         let mut pending = Pending::new(context.clone());
         let steps = async {
-            let result = self
-                .drive(&context, run, &deployment, &mut pending, report)
-                .await;
+            let driver = Driver::new(&context, deployment.clone());
+            let result = driver.drive(run, &mut pending, report).await;
             pending.finish(result.is_ok()).await.and(result)
         };
         let ended = context.in_time(steps).await;
@@ -302,91 +308,11 @@ impl Actions {
             failed
         })
     }
-
-    /// Alternates between the steps of an action and its requests.
-    async fn drive(
-        &self,
-        context: &Context,
-        mut run: Run,
-        deployment: &Arc<Deployment>,
-        pending: &mut Pending,
-        report: &mut Report,
-    ) -> Result<String, Failed> {
-        let call = &context.call;
-        loop {
-            let (bundle, heaps) = (deployment.clone(), self.memory().0);
-            let work = move |isolates: &mut Isolates, deadline: &Deadline| {
-                let step = isolates.act(&mut run, &bundle, heaps, deadline);
-                (run, step)
-            };
-            let step;
-            (run, step) = self.on_worker(call, context.deadline(), work).await?;
-            report.console.extend(pending.take_warnings());
-            report.console.extend(step.console);
-            pending.update(step.requests, &step.cancelled)?;
-            if let Some(outcome) = step.outcome {
-                return outcome;
-            }
-            let mut settled = Some(pending.next().await.ok_or_else(|| {
-                broken(
-                    &call.name,
-                    "it waits for a promise that nothing can settle".into(),
-                )
-            })?);
-            while let Some((id, outcome)) = settled {
-                let now_ms = self.node.group.agreed_time.clock.wall_ms();
-                context.memory.retain(run.settle(id, outcome?, now_ms))?;
-                settled = pending.next().now_or_never().flatten();
-            }
-        }
-    }
-
-    /// Runs `work` on the action worker, in turn with other partitions and users.
-    async fn on_worker<T: Send + 'static>(
-        &self,
-        call: &Invocation,
-        deadline: Mono,
-        work: impl FnOnce(&mut Isolates, &Deadline) -> T + Send + 'static,
-    ) -> Result<T, Box<Problem>> {
-        let (group, clock) = (&self.node.group, self.node.group.env.clock.clone());
-        let request = Request {
-            wall: group.action_workers.long_call_limit(),
-            class: Class::Query,
-            account: Account::new(call.partition.name(), &call.caller),
-            bundle: None,
-            deadline,
-            scope: call.scope.clone(),
-        };
-        let timed = move |isolates: &mut Isolates, deadline: &Deadline| {
-            let begun = clock.mono();
-            (work(isolates, deadline), clock.mono() - begun)
-        };
-        let limit_ms = group.settings.limits.for_build().wall_ms;
-        let ran = group.action_workers.run_request(request, timed).await;
-        let (result, time) = ran.map_err(|problem| interrupted(&call.name, limit_ms, problem))?;
-        group.workers.meters().charge(call.partition.name(), time);
-        Ok(result)
-    }
 }
 
 /// Marks the error of an action that may have had effects, so that no client repeats it unasked.
 fn started(mut problem: Box<Problem>) -> Box<Problem> {
     (problem.retryable, problem.outcome) = (false, flower_api::wire::Outcome::Unknown);
-    problem
-}
-
-/// Rewords the errors of a worker, which assume a transaction and say that nothing was written.
-fn interrupted(name: &str, limit_ms: u64, mut problem: Box<Problem>) -> Box<Problem> {
-    let what = match &*problem.code {
-        code::BUDGET => {
-            problem.setting = Some("FLOWER_LIMIT_BUILD_WALL_MS".into());
-            format!("exceeded the time limit of {limit_ms} ms for computing without waiting")
-        }
-        code::TIMEOUT => "timed out while it waited for the worker that runs actions".to_owned(),
-        _ => return problem,
-    };
-    problem.detail =
-        format!("{name} {what}; its earlier mutations and fetches, if any, have taken effect");
     problem
 }
 

@@ -40,7 +40,7 @@ use crate::{
             unknown,
         },
     },
-    workers::Workers,
+    workers::{ActionWorkers, Workers},
 };
 
 pub(crate) use export::Contents;
@@ -54,8 +54,8 @@ pub(crate) struct Group {
     pub agreed_time: Env,
     pub consensus: Consensus,
     pub workers: Workers,
-    /// The worker that runs actions, and nothing else.
-    pub action_workers: Workers,
+    /// The threads that run actions, and nothing else.
+    pub action_workers: ActionWorkers,
     /// The services and variables that actions use.
     pub external: Arc<dyn External>,
     pub options: Options,
@@ -127,7 +127,7 @@ impl Group {
             reader: Reader::new(env, consensus, &queries),
             queries,
             workers,
-            action_workers: Workers::for_actions(env, settings.limits),
+            action_workers: ActionWorkers::new(env, settings.limits, settings.workers),
             external: env.external(&options.app),
             options,
             settings: Arc::new(settings),

@@ -23,6 +23,7 @@ use rand::rngs::StdRng;
 use tokio::sync::{Notify, oneshot};
 
 use crate::env::{Env, LaneId, LaneLocal, Mono};
+pub(crate) use actions::{ActionWorkers, Assignment, Placement, StepRequest, Ticket};
 use isolates::WorkerState;
 pub use isolates::{Call, Isolates};
 pub(crate) use meters::{Meters, Outcomes, WatchSlot};

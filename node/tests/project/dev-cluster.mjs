@@ -89,6 +89,8 @@ export async function startDev(t, source, { replicas = 1, groups = 1, env } = {}
     nodes,
     start,
     write: files.write,
+    /** Ends a single node without waiting for its calls. */
+    kill: () => dev.child.kill("SIGKILL"),
     /** What the nodes have logged. */
     log: () => dev.errors.join("\n"),
     flower: async (command, code) => (await run(command, code)).text,

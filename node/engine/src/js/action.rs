@@ -1,7 +1,8 @@
 //! The state of a running action, which is the list of events that it has received.
 //!
 //! JavaScript is deterministic here, so those events rebuild an action's heap. A waiting action
-//! therefore needs none: if its isolate has no room to keep it, the events are replayed.
+//! therefore needs none: if its isolate has no room to keep it, the events are replayed. One
+//! that has an isolate to itself can forget them.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -44,7 +45,8 @@ pub struct Start<'a> {
 
 /// An action between its steps.
 pub struct Run {
-    /// Lets an isolate recognize this action, and notice that it is gone.
+    /// Lets an isolate recognize this action, and notice that it is gone or has run elsewhere. Each
+    /// step replaces it.
     pub(super) identity: Arc<()>,
     pub(super) name: String,
     pub(super) signature: Function,
@@ -54,6 +56,8 @@ pub struct Run {
     pub(super) events: Vec<(u64, String)>,
     /// The number of events that it has handled.
     pub(super) delivered: usize,
+    /// The number of events whose text has been freed.
+    forgotten: usize,
     /// A hash of the effects so far, which a replay must reproduce.
     pub(super) effects: u64,
     /// The number of console lines that have been emitted.
@@ -154,6 +158,7 @@ impl Run {
             entropy: start.entropy,
             events: vec![(start.now_ms, event)],
             delivered: 0,
+            forgotten: 0,
             effects: 0,
             lines: 0,
             redactor: Redactor::new(secrets.map(|(_, value)| value)),
@@ -179,6 +184,20 @@ impl Run {
         let bytes = event.len();
         self.events.push((now_ms, event));
         bytes
+    }
+
+    /// Frees the events that the action has handled. From now on, it can continue only in the
+    /// isolate of its last step, and only if that runs nothing else.
+    pub fn forget_events(&mut self) {
+        for (_, event) in &mut self.events[self.forgotten..self.delivered] {
+            *event = String::new();
+        }
+        self.forgotten = self.delivered;
+    }
+
+    /// Whether it still has all of its events.
+    pub fn is_replayable(&self) -> bool {
+        self.forgotten == 0
     }
 
     /// Removes this action's secrets from text.

@@ -346,6 +346,11 @@ impl Engine {
         unsafe { self.blocks.restore_snapshot() }
     }
 
+    /// Frees unreachable cycles.
+    pub fn collect_garbage(&self) {
+        self.runtime.run_gc();
+    }
+
     /// Sets the running action's state aside, and resets the runtime; `None` without a snapshot.
     pub fn suspend(&mut self) -> Option<Suspended> {
         self.meter.promises.release();

@@ -10,7 +10,7 @@ use flower_api::{
     wire::{Problem, code},
 };
 use flower_engine::{
-    LogScope,
+    Deadline, LogScope,
     js::action::{Failed, Redactor},
     partition::catalog::{State, Tenancy},
 };
@@ -25,8 +25,13 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 
-use super::{Actions, Invocation, broken, calls, crypto, fetch, memory::Account, steps};
-use crate::env::{Fut, Mono};
+use super::{
+    Actions, Invocation, broken, calls, crypto, driver::on_thread, fetch, memory::Account, steps,
+};
+use crate::{
+    env::{Fut, Mono},
+    workers::{Isolates, Placement},
+};
 
 /// Requests of one action, including timers.
 const MAX_REQUESTS: usize = 1_000;
@@ -206,10 +211,11 @@ impl Context {
                 return Ok(fetch::fetch(&self, request).await);
             }
             Request::Crypto(operation) => {
-                let computed = actions
-                    .on_worker(call, self.deadline(), move |_, _| operation.run())
-                    .await;
-                return Ok(computed.unwrap_or_else(|problem| Err(exception(&problem))));
+                let work = move |_: &mut Isolates, _, _: &Deadline| operation.run();
+                return Ok(match on_thread(&self, Placement::Anywhere, work).await {
+                    Ok((outcome, _)) => outcome,
+                    Err(problem) => Err(exception(&problem)),
+                });
             }
             Request::CreatePartition { name, quota } => {
                 self.create(name, quota).await.map(Value::from)

@@ -17,7 +17,7 @@ use serde_json::{Value, json, value::RawValue};
 use sha2::{Digest, Sha256};
 use tokio::sync::oneshot;
 
-use super::{Actions, Invocation};
+use super::{Actions, Invocation, driver::STATE_LOST};
 use crate::{
     env::Fatal,
     partition::write::scheduler::agenda::{Agenda, Run},
@@ -103,10 +103,7 @@ impl Actions {
             let deploying = index < *deployments.borrow_and_update();
             let (now, view) = (env.clock.wall_ms(), consensus.view());
             agenda.follow(&*view, index, consensus.recent(), now)?;
-            let room = match self.pool.is_short() {
-                true => 0,
-                false => (self.budget.room_for_scheduled()).min(MAX_CLAIMS - claims.len()),
-            };
+            let room = (self.budget.room_for_scheduled()).min(MAX_CLAIMS - claims.len());
             for run in agenda.take_due(&*view, now, room)? {
                 claims.push(self.claim(run));
             }
@@ -156,6 +153,9 @@ impl Actions {
         let (env, partition, name) = (&self.node.group.env, run.0.clone(), run.1.name.clone());
         let rollbacks = self.rollbacks(&partition);
         let claimed = async {
+            if self.pool.is_short(&partition) {
+                return None;
+            }
             let slot = self.budget.slot(&partition, true).ok()?;
             let messages = self
                 .on_queue((&partition, &name), "claim", &Value::Null, Value::Null)
@@ -243,8 +243,8 @@ impl Actions {
             None => ("ack", Value::Null),
             Some(failed) => (
                 match &*failed.problem.code {
-                    // Another attempt would repeat its requests, and then fail in the same way.
-                    DIFFERENT_ARGUMENTS | INVALID_STEP => "fail",
+                    // Another attempt would repeat its requests, and could fail in the same way.
+                    DIFFERENT_ARGUMENTS | INVALID_STEP | STATE_LOST => "fail",
                     _ => "release",
                 },
                 json!({ "error": failed.thrown.unwrap_or(failed.problem.detail) }),

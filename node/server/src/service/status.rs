@@ -112,7 +112,8 @@ impl Status {
             page_cache_bytes: state.page_cache.bytes,
             log_page_cache_bytes: log.page_cache_bytes,
             value_cache_bytes: state.value_cache.bytes,
-            javascript_bytes: self.group.workers.heap_bytes(),
+            javascript_bytes: self.group.workers.heap_bytes()
+                + self.group.action_workers.heap_bytes(),
             log_tail_bytes: log.tail_bytes,
             state_file_bytes: state.file_bytes,
             stored_bytes: state.totals.stored_bytes(),

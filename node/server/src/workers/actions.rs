@@ -1,36 +1,45 @@
-//! The worker that runs actions, and the heaps that it keeps between their steps.
+//! The threads that run actions. `turns` assigns steps to them, and `heaps` holds the JavaScript
+//! state of each. A thread is a [`Workers`] of one worker, which enforces the time limit.
 
-use std::sync::Arc;
+mod heaps;
+mod turns;
 
-use flower_engine::{
-    Deadline, Deployment, Isolate, Limits,
-    js::action::{Run, Step},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
 };
 
-use super::{Isolates, Workers};
-use crate::env::{Env, Job, LaneGone, LaneId, Lanes};
+use flower_api::{sizing::ActionPlan, wire::Problem};
+use flower_engine::{Deadline, Limits, LogScope, fair::Account};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
-/// The number of the action worker's thread, which is above that of any other worker.
-const THREAD: u32 = 100;
-const MAX_HEAPS: usize = 32;
+use super::{Class, Isolates, Request, Workers, problems::stopping};
+use crate::env::{Env, Job, LaneGone, LaneId, Lanes, Mono};
+pub(super) use heaps::Heaps;
+pub(crate) use turns::{Placement, Ticket};
+use turns::{START_AFTER, Turns};
 
-/// Gives a second pool threads of its own.
-struct OwnThreads(Arc<dyn Lanes>);
+/// The number of the first thread, which is above that of any other worker.
+const FIRST_THREAD: u32 = 100;
+/// The limit on running actions bounds the queues.
+const UNBOUNDED: usize = 1 << 24;
+/// Of an equal share of the memory for heaps, this part is kept for each thread.
+const GUARANTEED_PART: u64 = 4;
 
-fn renumbered(lane: LaneId) -> LaneId {
-    match lane {
-        LaneId::Worker(number) => LaneId::Worker(THREAD + number),
-        lane => lane,
+/// Runs every job on one thread.
+struct OneThread(Arc<dyn Lanes>, LaneId);
+
+impl Lanes for OneThread {
+    fn submit(&self, _: LaneId, job: Job) -> Result<(), LaneGone> {
+        self.0.submit(self.1, job)
     }
-}
 
-impl Lanes for OwnThreads {
-    fn submit(&self, lane: LaneId, job: Job) -> Result<(), LaneGone> {
-        self.0.submit(renumbered(lane), job)
-    }
-
-    fn replace(&self, stuck: LaneId) {
-        self.0.replace(renumbered(stuck));
+    fn replace(&self, _: LaneId) {
+        self.0.replace(self.1);
     }
 
     fn abandoned(&self) -> usize {
@@ -38,65 +47,205 @@ impl Lanes for OwnThreads {
     }
 }
 
-impl Workers {
-    /// A pool of one worker. The limit on running actions bounds its queue.
-    pub(crate) fn for_actions(env: &Env, limits: Limits) -> Self {
-        let env = Env {
-            lanes: Arc::new(OwnThreads(env.lanes.clone())),
-            seeds: env.seeds.child("action worker"),
-            ..env.clone()
+/// Submits a step to the thread with this number.
+type Submit = Box<dyn FnOnce(&ActionWorkers, usize) + Send>;
+
+/// The threads that run actions, each started by its first step. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct ActionWorkers(Arc<Inner>);
+
+struct Inner {
+    env: Env,
+    threads: Vec<Workers>,
+    /// The memory of each thread's heaps, as of its last step.
+    heap_bytes: Vec<AtomicU64>,
+    turns: Mutex<Turns<Submit>>,
+}
+
+/// Scheduling parameters of a step.
+pub(crate) struct StepRequest {
+    pub ticket: Ticket,
+    /// The number of threads that the memory plan allows.
+    pub threads: usize,
+    /// The memory for the heaps that all threads keep.
+    pub heaps_bytes: u64,
+    /// The latest start time.
+    pub deadline: Mono,
+    pub scope: LogScope,
+}
+
+/// The thread that runs a step.
+#[derive(Clone, Copy)]
+pub(crate) struct Assignment {
+    pub thread: usize,
+    /// The memory for the heaps that it keeps.
+    pub heaps_bytes: u64,
+}
+
+/// Removes a step from the queue when its action goes away.
+struct Cancel<'a>(&'a ActionWorkers, u64);
+
+impl Drop for Cancel<'_> {
+    fn drop(&mut self) {
+        let _step = self.0.0.turns.lock().cancel(self.1);
+    }
+}
+
+impl ActionWorkers {
+    /// The threads of a node with this many workers for queries and mutations.
+    pub fn new(env: &Env, limits: Limits, workers: u32) -> Self {
+        let count = ActionPlan::max_threads(workers);
+        let thread = |number: u32| {
+            let env = Env {
+                lanes: Arc::new(OneThread(env.lanes.clone(), LaneId::Worker(number))),
+                seeds: env.seeds.child(&format!("action worker {number}")),
+                ..env.clone()
+            };
+            Workers::new(&env, limits, 1, UNBOUNDED)
         };
-        Self::new(&env, limits, 1, 1 << 24)
-    }
-}
-
-/// One isolate for each bundle, least recently used first.
-#[derive(Default)]
-pub(super) struct Heaps(Vec<Isolate>);
-
-impl Heaps {
-    fn bytes(&self) -> u64 {
-        let each = |isolate: &Isolate| isolate.memory_bytes() + isolate.waiting_bytes();
-        self.0.iter().map(each).sum()
+        Self(Arc::new(Inner {
+            env: env.clone(),
+            threads: (FIRST_THREAD..).take(count).map(thread).collect(),
+            heap_bytes: (0..count).map(|_| AtomicU64::new(0)).collect(),
+            turns: Mutex::new(Turns::new(count)),
+        }))
     }
 
-    fn take(&mut self, hash: &str) -> Option<Isolate> {
-        let at = (self.0.iter()).position(|isolate| isolate.deployment().hash == hash)?;
-        Some(self.0.remove(at))
+    /// Threads that have ignored their deadline since startup.
+    pub fn stuck(&self) -> u64 {
+        self.0.threads.iter().map(Workers::stuck).sum()
     }
 
-    fn keep(&mut self, isolate: Isolate, budget: u64) {
-        if !isolate.must_recycle() {
-            self.0.push(isolate);
-        }
-        while self.0.len() > 1 && (self.0.len() > MAX_HEAPS || self.bytes() > budget) {
-            self.0.remove(0);
-        }
+    /// Resolves when so many threads are stuck that the node must restart.
+    pub async fn exhausted(&self) {
+        let each = self.0.threads.iter().map(|one| Box::pin(one.exhausted()));
+        futures::future::select_all(each).await;
     }
-}
 
-impl Isolates {
-    /// Runs the next step of an action. The heaps and waiting actions that are kept afterwards fit in
-    /// `budget` bytes, unless that is less than one heap.
-    pub(crate) fn act(
-        &mut self,
-        run: &mut Run,
-        deployment: &Arc<Deployment>,
-        budget: u64,
-        deadline: &Deadline,
-    ) -> Step {
-        let kept = self.actions.take(&deployment.hash);
-        match kept.map_or_else(|| self.load(deployment.clone()), Ok) {
-            Ok(mut isolate) => {
-                let room = budget.saturating_sub(self.actions.bytes() + isolate.memory_bytes());
-                let step = isolate.take_turn(run, room, deadline);
-                self.actions.keep(isolate, budget);
-                step
+    /// Bytes of all heaps and waiting actions.
+    pub fn heap_bytes(&self) -> u64 {
+        let each = self.0.heap_bytes.iter();
+        each.map(|bytes| bytes.load(Ordering::Relaxed)).sum()
+    }
+
+    /// Runs `work` when its turn has come.
+    ///
+    /// # Errors
+    /// As [`Workers::run`].
+    pub async fn run<T: Send + 'static>(
+        &self,
+        request: StepRequest,
+        work: impl FnOnce(&mut Isolates, Assignment, &Deadline) -> T + Send + 'static,
+    ) -> Result<T, Box<Problem>> {
+        let (ticket, threads) = (request.ticket, request.threads);
+        let (send, mut result) = oneshot::channel();
+        let submit: Submit = Box::new(move |workers, thread| {
+            workers.submit(thread, request, work, send);
+        });
+        let cancel = {
+            let mut turns = self.0.turns.lock();
+            turns.allowed = threads;
+            Cancel(self, turns.push(ticket, submit, self.0.env.clock.mono()))
+        };
+        // Waiting opens other threads to a step, so it looks again at growing intervals.
+        let mut interval = START_AFTER;
+        loop {
+            self.dispatch();
+            if let Some(result) = self.0.env.within(interval, &mut result).await {
+                // The step has left the queue, so there is no need to search for it.
+                std::mem::forget(cancel);
+                return result.unwrap_or_else(|_| Err(Box::new(stopping())));
             }
-            Err(error) => Step {
-                outcome: Some(Err(error.into())),
-                ..Step::default()
-            },
+            interval = interval.saturating_mul(2);
         }
+    }
+
+    /// Frees the heaps of actions that have ended, also on threads that get no further step.
+    pub fn sweep(&self) {
+        let deadline = self.0.env.clock.mono() + Duration::from_secs(3_600);
+        for (thread, workers) in self.0.threads.iter().enumerate() {
+            if self.0.heap_bytes[thread].load(Ordering::Relaxed) > 0 {
+                let all = self.clone();
+                let work = move |isolates: &mut Isolates, _: &Deadline| {
+                    all.trim(thread, isolates, u64::MAX);
+                };
+                let request = job_request(workers, deadline, LogScope::default());
+                // This fails only during shutdown.
+                let _ = workers.submit(request, work, drop);
+            }
+        }
+    }
+
+    /// Starts the steps that can run now.
+    fn dispatch(&self) {
+        loop {
+            let started = self.0.turns.lock().start(self.0.env.clock.mono());
+            let Some((thread, submit)) = started else {
+                return;
+            };
+            submit(self, thread);
+        }
+    }
+
+    fn submit<T: Send + 'static>(
+        &self,
+        thread: usize,
+        request: StepRequest,
+        work: impl FnOnce(&mut Isolates, Assignment, &Deadline) -> T + Send + 'static,
+        send: oneshot::Sender<Result<T, Box<Problem>>>,
+    ) {
+        let heaps_bytes = self.budget(thread, &request);
+        let all = self.clone();
+        let work = move |isolates: &mut Isolates, deadline: &Deadline| {
+            let assignment = Assignment {
+                thread,
+                heaps_bytes,
+            };
+            let output = work(isolates, assignment, deadline);
+            all.trim(thread, isolates, heaps_bytes);
+            output
+        };
+        let all = self.clone();
+        let done = move |result| {
+            all.finish(thread);
+            all.dispatch();
+            drop(send.send(result));
+        };
+        let workers = &self.0.threads[thread];
+        let request = job_request(workers, request.deadline, request.scope);
+        if workers.submit(request, work, done).is_err() {
+            self.finish(thread);
+        }
+    }
+
+    fn finish(&self, thread: usize) {
+        self.0.turns.lock().finish(thread, self.0.env.clock.mono());
+    }
+
+    /// The memory for a thread's heaps: what the others neither use nor are guaranteed.
+    fn budget(&self, thread: usize, request: &StepRequest) -> u64 {
+        let guaranteed = request.heaps_bytes / GUARANTEED_PART / request.threads as u64;
+        let others = (self.0.heap_bytes.iter().enumerate()).filter(|(other, _)| *other != thread);
+        let taken = others.map(|(other, bytes)| match other < request.threads {
+            true => bytes.load(Ordering::Relaxed).max(guaranteed),
+            false => bytes.load(Ordering::Relaxed),
+        });
+        request.heaps_bytes.saturating_sub(taken.sum())
+    }
+
+    fn trim(&self, thread: usize, isolates: &mut Isolates, budget: u64) {
+        isolates.actions.trim(budget);
+        self.0.heap_bytes[thread].store(isolates.actions.bytes(), Ordering::Relaxed);
+    }
+}
+
+fn job_request(thread: &Workers, deadline: Mono, scope: LogScope) -> Request<'static> {
+    Request {
+        wall: thread.long_call_limit(),
+        class: Class::Query,
+        account: Account::default(),
+        bundle: None,
+        deadline,
+        scope,
     }
 }

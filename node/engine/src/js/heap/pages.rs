@@ -21,6 +21,8 @@ use super::mapping::{Mapping, PAGE, PageTable, WRITABLE, advice, map, memory_fil
 const RESHARE_AFTER: (u32, u32) = (1_024, 16);
 /// The pages that are made private at a time.
 const DETACH_PAGES: usize = 64;
+/// The bytes that a [`Difference`] compares and stores at a time.
+const CHUNK: usize = 32;
 
 /// The page table, if it and the fault counter are seen to work on this system.
 static TRACKING: LazyLock<Option<PageTable>> = LazyLock::new(|| {
@@ -77,15 +79,13 @@ pub(super) struct SavedPages {
     restores: u32,
 }
 
-/// The pages in which a heap differs from the saved one.
-pub(super) struct Difference {
-    pages: Vec<usize>,
-    contents: Vec<u8>,
-}
+/// The chunks in which a heap differs from the saved one, numbered from its start. Most written
+/// pages differ in a few reference counts or small objects.
+pub(super) struct Difference(Box<[(u32, [u8; CHUNK])]>);
 
 impl Difference {
     pub fn bytes(&self) -> usize {
-        self.contents.len()
+        size_of_val(&*self.0)
     }
 }
 
@@ -235,26 +235,35 @@ impl SavedPages {
         );
     }
 
-    /// Copies the pages that differ from the saved ones.
+    /// Copies the chunks that differ from the saved ones.
     pub fn difference(&mut self) -> Difference {
         self.look();
-        let differs = |page: &&usize| matches!(self.page(**page), (now, saved) if now != saved);
-        let pages: Vec<usize> = self.written.iter().filter(differs).copied().collect();
-        let mut contents = Vec::with_capacity(pages.len() * *PAGE);
-        for page in &pages {
-            contents.extend_from_slice(self.page(*page).0);
+        let mut chunks = Vec::new();
+        for page in &self.written {
+            let (now, saved) = self.page(*page);
+            if now == saved {
+                continue;
+            }
+            let pairs = now.as_chunks::<CHUNK>().0.iter().zip(saved.as_chunks().0);
+            for (number, (now, saved)) in (page * *PAGE / CHUNK..).zip(pairs) {
+                if now != saved {
+                    let number = u32::try_from(number).expect("a heap is far below 128 GiB");
+                    chunks.push((number, *now));
+                }
+            }
         }
-        Difference { pages, contents }
+        Difference(chunks.into())
     }
 
     /// # Safety
     /// `difference` came from this value, and the heap has just been restored.
     pub unsafe fn apply(&self, difference: &Difference) {
-        for (page, contents) in (difference.pages.iter()).zip(difference.contents.chunks(*PAGE)) {
-            // SAFETY: by the contract, it is a used page.
+        for (number, contents) in &difference.0 {
+            // SAFETY: by the contract, the chunk lies in a used page.
             unsafe {
-                ptr::copy_nonoverlapping(contents.as_ptr(), self.heap.add(page * *PAGE), *PAGE)
-            };
+                let to = self.heap.add(*number as usize * CHUNK);
+                ptr::copy_nonoverlapping(contents.as_ptr(), to, CHUNK);
+            }
         }
     }
 

@@ -1,5 +1,7 @@
 //! Runs the steps of actions. An isolate that has done so must not serve other calls.
 
+use std::sync::Arc;
+
 use flower_api::{Revision, access::forbidden};
 use serde::Deserialize;
 use serde_json::Value;
@@ -29,6 +31,7 @@ impl Isolate {
     /// gas of one call.
     pub fn act(&mut self, run: &mut Run, resumes: bool, deadline: &Deadline) -> Step {
         let mut step = Step::default();
+        run.identity = Arc::default();
         if let Err(failure) = self.advance(run, resumes, deadline, &mut step) {
             step.outcome = Some(Err(self.failed(failure)));
         }
@@ -78,6 +81,9 @@ impl Isolate {
 
     /// Brings a clean heap to the state after the delivered events.
     fn replay(&mut self, run: &Run, deadline: &Deadline) -> Result<(), Failure> {
+        if !run.is_replayable() {
+            return Err(calls::broken(&run.name, "its state has been lost"));
+        }
         if self.meter.in_action.replace(true) && !self.engine.reset() {
             return Err(calls::broken(&run.name, "the isolate cannot be reset"));
         }

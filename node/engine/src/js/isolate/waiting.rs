@@ -15,27 +15,23 @@ use crate::{
     },
 };
 
-/// An action after this many events.
-struct Position {
-    /// Dangles once the action has been dropped.
-    action: Weak<()>,
-    delivered: usize,
-}
+/// An action that has allocated fewer bytes is not worth a garbage collection.
+const COLLECT_FROM: u64 = 384 << 10;
+
+/// An action after one of its steps. It dangles once the action has been dropped or has gone on.
+struct Position(Weak<()>);
 
 impl Position {
     fn of(run: &Run) -> Self {
-        Self {
-            action: Arc::downgrade(&run.identity),
-            delivered: run.delivered,
-        }
+        Self(Arc::downgrade(&run.identity))
     }
 
     fn is_of(&self, run: &Run) -> bool {
-        self.action.as_ptr() == Arc::as_ptr(&run.identity) && self.delivered == run.delivered
+        self.0.as_ptr() == Arc::as_ptr(&run.identity)
     }
 
     fn is_live(&self) -> bool {
-        self.action.strong_count() > 0
+        self.0.strong_count() > 0
     }
 }
 
@@ -67,12 +63,50 @@ impl Isolate {
         };
         let step = self.act(run, resumes, deadline);
         self.waiting.current = step.outcome.is_none().then(|| Position::of(run));
+        if step.outcome.is_some() {
+            self.free_retained();
+        }
         step
+    }
+
+    /// Whether the heap holds an action that can go on there, even if [`Self::must_recycle`] is true.
+    pub fn holds_action(&self) -> bool {
+        !self.spent && self.waiting.current.as_ref().is_some_and(Position::is_live)
+    }
+
+    /// Whether [`Self::take_turn`] can run this action. Without a snapshot, only the last one can.
+    pub fn can_take_turn(&self, run: &Run) -> bool {
+        let is_current = (self.waiting.current.as_ref()).is_some_and(|at| at.is_of(run));
+        is_current || self.engine.snapshot_bytes().is_some()
     }
 
     /// The memory of the actions that wait outside the heap.
     pub fn waiting_bytes(&self) -> u64 {
         self.waiting.bytes()
+    }
+
+    /// Frees the states of actions that are gone, and of others until `bytes` have been freed. Those
+    /// will be replayed.
+    pub fn free_waiting(&mut self, mut bytes: u64) {
+        for frees_live in [false, true] {
+            self.waiting.suspended.retain(|_, (at, state)| {
+                let frees = !at.is_live() || frees_live && bytes > 0;
+                if frees {
+                    bytes = bytes.saturating_sub(state.bytes());
+                }
+                !frees
+            });
+        }
+    }
+
+    /// Sets the heap's action aside. If it might not fit in `room`, its garbage is collected first,
+    /// which costs less than a replay.
+    fn suspend(&mut self, room: u64) -> Option<Suspended> {
+        let allocated = self.heap_bytes().saturating_sub(self.engine.loaded_bytes());
+        if allocated >= COLLECT_FROM && self.waiting.bytes() + 2 * allocated > room / 8 * 7 {
+            self.engine.collect_garbage();
+        }
+        self.engine.suspend()
     }
 
     /// Returns whether the heap now holds the state of `run`.
@@ -81,10 +115,10 @@ impl Isolate {
         self.waiting.suspended.retain(|_, (at, _)| at.is_live());
         // Those that fit stay. Evicting the oldest would replay every action when they take turns.
         if let Some(previous) = previous.filter(Position::is_live)
-            && let Some(state) = self.engine.suspend()
+            && let Some(state) = self.suspend(room)
             && self.waiting.bytes() + state.bytes() <= room
         {
-            let action = previous.action.as_ptr();
+            let action = previous.0.as_ptr();
             self.waiting.suspended.insert(action, (previous, state));
         }
         // SAFETY: this isolate's engine suspended the state.

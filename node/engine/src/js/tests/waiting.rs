@@ -100,6 +100,65 @@ fn the_state_of_an_abandoned_action_is_freed() {
     assert_eq!(world.isolate.waiting_bytes(), 0);
 }
 
+#[test]
+fn a_waiting_action_keeps_only_what_it_has_changed() {
+    let source = APP.replace("length: 200 }", "length: 20_000 }").replace(
+        "owner = name;",
+        "for (let i = 0; i < rows.length; i += 100) rows[i].id++;
+         await new Promise((resolve) => setTimeout(resolve, 1));",
+    );
+    let mut world = world(&source);
+    let [mut first, mut second] = [1, 2].map(|number| Walker::new(&world, number, 1));
+    first.step(&mut world, u64::MAX);
+    second.step(&mut world, u64::MAX);
+    let bytes = world.isolate.waiting_bytes();
+    assert!((1..200_000).contains(&bytes), "{bytes}");
+    world.isolate.free_waiting(1);
+    assert_eq!(world.isolate.waiting_bytes(), 0);
+}
+
+#[test]
+fn garbage_does_not_keep_a_waiting_action_from_fitting() {
+    let source = APP.replace("length: 200 }", "length: 30_000 }").replace(
+        "owner = name;",
+        "for (let i = 0; i < 10; i++) { const cycle = [new Uint8Array(100_000)]; cycle.push(cycle); }
+         await new Promise((resolve) => setTimeout(resolve, 1));",
+    );
+    let [roomy, tight] = [u64::MAX, 500_000].map(|room| {
+        let mut world = world(&source);
+        let mut walkers = [1, 2].map(|number| Walker::new(&world, number, 1));
+        (walkers.iter_mut()).for_each(|walker| walker.step(&mut world, room));
+        world.isolate.waiting_bytes()
+    });
+    assert!(roomy > 1_000_000 && tight > 0, "{roomy} {tight}");
+}
+
+#[test]
+fn an_action_without_its_events_goes_on_but_is_never_replayed() {
+    let (mut world, mut other) = (world(APP), world(APP));
+    let [mut forgetful, mut expected] = [1, 1].map(|number| Walker::new(&world, number, 3));
+    for _ in 0..3 {
+        forgetful.step(&mut world, 0);
+        forgetful.run.forget_events();
+        expected.step(&mut other, 0);
+    }
+    assert_eq!(forgetful.output, expected.output);
+    let step = (other.isolate).take_turn(&mut forgetful.run, 0, &other.deadline);
+    assert!(step.requests.is_empty() && step.outcome.unwrap().is_err());
+}
+
+#[test]
+fn an_action_that_has_run_elsewhere_does_not_resume_its_old_state() {
+    let mut worlds = [(); 3].map(|()| world(APP));
+    let [mut moving, mut expected] = [1, 1].map(|number| Walker::new(&worlds[0], number, 5));
+    for turn in 0..6 {
+        moving.step(&mut worlds[turn % 2], u64::MAX);
+        expected.step(&mut worlds[2], u64::MAX);
+    }
+    assert!(moving.ended);
+    assert_eq!(moving.output, expected.output);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(12))]
 

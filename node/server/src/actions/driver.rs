@@ -1,0 +1,238 @@
+//! Alternates between the steps of an action and its requests, and decides where its state is kept.
+//!
+//! An action starts in the heap that all actions of its bundle share, and the node keeps its
+//! responses so that it can be replayed. Once those take much memory, it is replayed a last time into
+//! a heap of its own, and they are freed.
+
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    sync::Arc,
+    time::Duration,
+};
+
+use flower_api::wire::{Problem, code};
+use flower_engine::{
+    Deadline, Deployment,
+    fair::Account,
+    js::action::{Failed, Run, Step},
+};
+use futures::FutureExt;
+
+use super::{
+    broken,
+    own_heaps::OwnHeap,
+    requests::{Context, Pending},
+};
+use crate::workers::{Assignment, Isolates, Placement, Report, StepRequest, Ticket};
+
+/// Error code: an action that cannot be replayed has lost its heap.
+pub(super) const STATE_LOST: &str = "action-state-lost";
+
+/// How long a step waits for another one on its thread, besides the time that a replay would take.
+const PATIENCE: Duration = Duration::from_millis(100);
+/// An action gets no heap of its own until its responses fill this part of the memory for them.
+const LARGE_PART: u64 = 32;
+/// How often a job asks again for a heap of its own.
+const HEAP_POLL: Duration = Duration::from_millis(50);
+
+/// One running action.
+pub(super) struct Driver<'a> {
+    context: &'a Context,
+    deployment: Arc<Deployment>,
+    /// The thread of its last step.
+    thread: Option<usize>,
+    /// The time of all its steps.
+    time: Duration,
+    /// The size of its heap after the first step, and after the last.
+    first_heap_bytes: u64,
+    heap_bytes: u64,
+    /// The size of the events that it has handled, and of those for its next step.
+    handled_bytes: u64,
+    new_bytes: u64,
+    own_heap: Option<OwnHeap>,
+}
+
+impl<'a> Driver<'a> {
+    pub fn new(context: &'a Context, deployment: Arc<Deployment>) -> Self {
+        Self {
+            context,
+            deployment,
+            thread: None,
+            time: Duration::ZERO,
+            first_heap_bytes: 0,
+            heap_bytes: 0,
+            handled_bytes: 0,
+            new_bytes: 0,
+            own_heap: None,
+        }
+    }
+
+    /// Runs the action until it ends.
+    pub async fn drive(
+        mut self,
+        mut run: Run,
+        pending: &mut Pending,
+        report: &mut Report,
+    ) -> Result<String, Failed> {
+        let context = self.context;
+        loop {
+            let step;
+            (run, step) = self.step(run).await?;
+            report.console.extend(pending.take_warnings());
+            report.console.extend(step.console);
+            if step.outcome.is_none() {
+                self.free_responses(&mut run)?;
+            }
+            pending.update(step.requests, &step.cancelled)?;
+            if let Some(outcome) = step.outcome {
+                return outcome;
+            }
+            let mut settled = Some(pending.next().await.ok_or_else(|| {
+                let why = "it waits for a promise that nothing can settle";
+                broken(&context.call.name, why.into())
+            })?);
+            while let Some((id, outcome)) = settled {
+                let now_ms = context.actions.node.group.agreed_time.clock.wall_ms();
+                let bytes = run.settle(id, outcome?, now_ms);
+                context.memory.retain(bytes)?;
+                self.new_bytes += bytes as u64;
+                settled = pending.next().now_or_never().flatten();
+            }
+            if self.own_heap.is_none() {
+                self.own_heap = self.reserve_heap().await;
+            }
+        }
+    }
+
+    async fn step(&mut self, mut run: Run) -> Result<(Run, Step), Failed> {
+        let placement = match self.thread {
+            None => Placement::Anywhere,
+            Some(thread) if !run.is_replayable() => Placement::Only(thread),
+            Some(thread) => Placement::Preferred {
+                thread,
+                patience: PATIENCE + self.time,
+            },
+        };
+        let bundle = self.deployment.clone();
+        let key = self.own_heap.as_ref().map(OwnHeap::key);
+        let work = move |isolates: &mut Isolates, on: Assignment, deadline: &Deadline| {
+            let step = match key {
+                Some(key) => isolates.act_alone(&mut run, &bundle, key, deadline),
+                None => Some(isolates.act(&mut run, &bundle, on.heaps_bytes, deadline)),
+            };
+            (run, step, on.thread)
+        };
+        let ((run, step, thread), time) = on_thread(self.context, placement, work).await?;
+        let (step, heap_bytes) = step.ok_or_else(|| self.lost("its thread had to be replaced"))?;
+        if self.thread.replace(thread).is_none() {
+            self.first_heap_bytes = heap_bytes;
+        }
+        self.heap_bytes = heap_bytes;
+        self.time += time;
+        self.handled_bytes += std::mem::take(&mut self.new_bytes);
+        Ok((run, step))
+    }
+
+    /// A heap of its own, if the action drops most of what it receives, or if its responses would
+    /// soon not fit. In that case, a job waits for one.
+    async fn reserve_heap(&self) -> Option<OwnHeap> {
+        let Context {
+            actions,
+            call,
+            memory,
+            ..
+        } = self.context;
+        let plan = actions.plan();
+        let received = self.handled_bytes + self.new_bytes;
+        if received < plan.data_bytes / LARGE_PART {
+            return None;
+        }
+        let growth = self.heap_bytes.saturating_sub(self.first_heap_bytes);
+        let drops_responses = self.handled_bytes >= self.heap_bytes.max(2 * growth);
+        loop {
+            let is_cramped = !memory.has_room((2 * self.new_bytes + received / 8) as usize);
+            if !drops_responses && !is_cramped {
+                return None;
+            }
+            let limit = plan.own_heaps_bytes;
+            let heap = (actions.own_heaps).reserve(&call.partition, self.heap_bytes, limit);
+            if heap.is_some() || !is_cramped || call.job.is_none() {
+                return heap;
+            }
+            memory.wait(actions.node.group.env.sleep(HEAP_POLL)).await;
+        }
+    }
+
+    /// Frees the responses that an action with a heap of its own has handled.
+    fn free_responses(&mut self, run: &mut Run) -> Result<(), Failed> {
+        let Some(heap) = &mut self.own_heap else {
+            return Ok(());
+        };
+        if heap.grow(self.heap_bytes, self.context.actions.plan().own_heaps_bytes) {
+            run.forget_events();
+            self.context.memory.release();
+        } else if run.is_replayable() {
+            self.own_heap = None;
+        } else {
+            return Err(self.lost(&format!(
+                "its heap grew to {} bytes while other actions held the rest of the memory; let it \
+                 keep less, set its concurrency, or raise the node's memory limit",
+                self.heap_bytes
+            )));
+        }
+        Ok(())
+    }
+
+    fn lost(&self, why: &str) -> Failed {
+        let why = format!("it was stopped, and had received too much to be replayed: {why}");
+        self.context.failure(STATE_LOST, &why)
+    }
+}
+
+/// Runs `work` on an action thread, in turn with other partitions and users. Also returns its time.
+pub(super) async fn on_thread<T: Send + 'static>(
+    context: &Context,
+    placement: Placement,
+    work: impl FnOnce(&mut Isolates, Assignment, &Deadline) -> T + Send + 'static,
+) -> Result<(T, Duration), Box<Problem>> {
+    let Context { actions, call, .. } = context;
+    let (group, plan) = (&actions.node.group, actions.plan());
+    let mut function = DefaultHasher::new();
+    (&call.partition, &call.name).hash(&mut function);
+    let request = StepRequest {
+        ticket: Ticket {
+            account: Account::new(call.partition.name(), &call.caller),
+            function: function.finish(),
+            placement,
+        },
+        threads: plan.threads,
+        heaps_bytes: plan.total_bytes.saturating_sub(actions.pool.used() as u64),
+        deadline: context.deadline(),
+        scope: call.scope.clone(),
+    };
+    let clock = group.env.clock.clone();
+    let timed = move |isolates: &mut Isolates, on: Assignment, deadline: &Deadline| {
+        let begun = clock.mono();
+        (work(isolates, on, deadline), clock.mono() - begun)
+    };
+    let limit_ms = group.settings.limits.for_build().wall_ms;
+    let ran = group.action_workers.run(request, timed).await;
+    let (result, time) = ran.map_err(|problem| interrupted(&call.name, limit_ms, problem))?;
+    group.workers.meters().charge(call.partition.name(), time);
+    Ok((result, time))
+}
+
+/// Rewords the errors of a worker, which assume a transaction and say that nothing was written.
+fn interrupted(name: &str, limit_ms: u64, mut problem: Box<Problem>) -> Box<Problem> {
+    let what = match &*problem.code {
+        code::BUDGET => {
+            problem.setting = Some("FLOWER_LIMIT_BUILD_WALL_MS".into());
+            format!("exceeded the time limit of {limit_ms} ms for computing without waiting")
+        }
+        code::TIMEOUT => "timed out while it waited for a thread".to_owned(),
+        _ => return problem,
+    };
+    problem.detail =
+        format!("{name} {what}; its earlier mutations and fetches, if any, have taken effect");
+    problem
+}
