@@ -12,7 +12,8 @@ use crate::programs;
 use crate::progress::step;
 use crate::run::{run, show};
 
-const NAMES: [&str; 19] = [
+const NAMES: [&str; 20] = [
+    "notes",
     "latency",
     "table",
     "footprint",
@@ -92,8 +93,9 @@ async fn prepare(options: &Options) -> Result<Command> {
     let mut command = Command::new(driver());
     command.args(&options.name);
     let compares = options.wants("latency") || options.wants("table");
-    let pgbench = options.wants("accounts") || options.wants("tpc-b");
-    if (compares || pgbench || options.wants("search")) && !has_postgres() && on_path("apt-get") {
+    let others = ["notes", "accounts", "tpc-b", "search"];
+    let needs_postgres = compares || others.iter().any(|name| options.wants(name));
+    if needs_postgres && !has_postgres() && on_path("apt-get") {
         install("postgresql").await?;
     }
     if compares || options.wants("garden") {

@@ -8,6 +8,7 @@ mod failover;
 mod footprint;
 mod history;
 pub mod latency;
+pub mod notes;
 mod partitions;
 mod pgbench;
 mod scale;
@@ -34,6 +35,8 @@ use crate::systems::System;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ValueEnum)]
 #[serde(rename_all = "kebab-case")]
 pub enum Name {
+    /// Signed-in users of many tenants and a bundle with libraries, beside PostgreSQL
+    Notes,
     /// Latency at fixed arrival rates beside PostgreSQL and etcd
     Latency,
     /// Throughput, latency, failover and idle cost beside PostgreSQL and etcd
@@ -86,6 +89,7 @@ impl Name {
     /// Compares this benchmark's measurements with its targets.
     pub fn checks(self, all: &[Measurement]) -> Result<Vec<Check>> {
         Ok(match self {
+            Self::Notes => notes::checks(all),
             Self::Latency => latency::checks(all),
             Self::Table => targets::checks(all),
             Self::Footprint => footprint::checks(all),
@@ -113,6 +117,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
     let mut samples = Samples::default();
     let mut garden = None;
     match name {
+        Name::Notes => notes::run(options, &mut samples).await?,
         Name::Latency => latency::run(options, &mut samples).await?,
         Name::Table => table::run(options, &mut samples).await?,
         Name::Footprint => footprint::run(options, &mut samples).await?,

@@ -2,6 +2,7 @@
 
 pub mod cgroup;
 pub mod process;
+pub mod slow_disk;
 pub mod usage;
 
 use std::fs::Permissions;

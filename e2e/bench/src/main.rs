@@ -119,6 +119,9 @@ fn print(name: Name, report: &Report) -> Result<()> {
     if name == Name::Table {
         text += &tables::comparison(&report.measurements);
     }
+    if name == Name::Notes {
+        text += &benchmarks::notes::comparison(&report.measurements);
+    }
     if name == Name::Latency {
         text += &benchmarks::latency::comparison(&report.measurements);
     }

@@ -87,6 +87,9 @@ pub struct Options {
     /// The cores that each server may use. The latency benchmark sets it for one row.
     #[arg(skip)]
     pub cpu_quota: Option<f64>,
+    /// The time added to each server's fsyncs. The notes benchmark sets it for some rows.
+    #[arg(skip)]
+    pub fsync_delay_micros: Option<u32>,
     /// The workload of the garden benchmark.
     #[command(flatten)]
     pub garden: Settings,

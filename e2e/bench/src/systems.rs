@@ -4,6 +4,7 @@ pub mod bank;
 pub mod echo;
 pub mod etcd;
 pub mod flower;
+pub mod notes;
 pub mod postgres;
 pub mod redis;
 
@@ -14,6 +15,7 @@ use tempfile::TempDir;
 
 use crate::host::cgroup::Cgroup;
 use crate::host::process::{self, Process};
+use crate::host::slow_disk;
 use crate::http::{Http, Protocol, socket::Socket};
 use crate::options::Options;
 use crate::workload::Call;
@@ -100,6 +102,9 @@ pub struct Group {
     pub admin_ports: Vec<u16>,
     /// Holds the data and logs.
     pub directory: TempDir,
+    /// Other directories that the nodes read.
+    files: Vec<TempDir>,
+    fsync_delay_micros: Option<u32>,
     /// The cores that each node may use.
     cpu_quota: Option<f64>,
     /// The cgroups that enforce it.
@@ -116,6 +121,8 @@ impl Group {
             ports: Vec::new(),
             admin_ports: Vec::new(),
             directory,
+            files: Vec::new(),
+            fsync_delay_micros: options.fsync_delay_micros,
             cpu_quota: options.cpu_quota,
             quotas: Vec::new(),
         })
@@ -127,6 +134,9 @@ impl Group {
             let cgroup = Cgroup::with_cpu_quota(cores)?;
             cgroup.confine(&mut command)?;
             self.quotas.push(cgroup);
+        }
+        if let Some(micros) = self.fsync_delay_micros {
+            slow_disk::delay_fsyncs(&mut command, self.directory.path(), micros)?;
         }
         let log = self
             .directory
@@ -272,6 +282,8 @@ pub enum Client {
     Traced(Http),
     /// The transactions of pgbench.
     Bank(bank::Teller),
+    /// The calls of signed-in users.
+    Notes(notes::Editor),
     /// Prepared statements.
     Postgres(postgres::Session),
     /// gRPC.
@@ -294,6 +306,7 @@ impl Client {
             }
             Self::Traced(http) => flower::traced_lookup(http, call).await,
             Self::Bank(teller) => teller.call(call).await,
+            Self::Notes(editor) => editor.call(call).await,
             Self::Postgres(session) => session.call(call).await,
             Self::Etcd(http) => etcd::call(http, call).await,
             Self::Redis(socket) => redis::call(socket, call).await,

@@ -35,11 +35,12 @@ impl Process {
         command
             .stdin(Stdio::null())
             .stdout(file.try_clone()?)
-            .stderr(file)
-            .process_group(0);
-        // SAFETY: the closure makes one system call and does not allocate.
+            .stderr(file);
+        // SAFETY: the closure makes two system calls and does not allocate.
         unsafe {
             command.pre_exec(move || {
+                // Linux shares the CPU among sessions, and each PostgreSQL process starts its own.
+                libc::setsid();
                 libc::prctl(libc::PR_SET_PDEATHSIG, stop_signal as libc::c_ulong);
                 Ok(())
             });

@@ -16,7 +16,7 @@ use crate::systems::{Client, Group};
 use crate::workload::{Call, Operation};
 
 /// Calls in flight at most. Further ones wait, and that counts toward their latency.
-const CLIENTS: usize = 128;
+pub const CLIENTS: usize = 128;
 
 /// Poisson arrivals of writes and uncached reads.
 #[derive(Clone, Copy)]
@@ -44,7 +44,18 @@ impl Arrivals {
         duration: Duration,
     ) -> Result<Values> {
         let leader = group.leader().await?;
-        let mut clients = group.connect(leader, protocol, CLIENTS).await?;
+        let clients = group.connect(leader, protocol, CLIENTS).await?;
+        self.measure_with(group, clients, keys, duration).await
+    }
+
+    /// Measures through connected clients.
+    pub async fn measure_with(
+        self,
+        group: &Group,
+        mut clients: Vec<Client>,
+        keys: u32,
+        duration: Duration,
+    ) -> Result<Values> {
         let warm_up = self.drive(&mut clients, keys, duration / 10).await?;
         let before = Usage::now(&group.processes, group.directory.path())?;
         let tally = self.drive(&mut clients, keys, duration).await?;

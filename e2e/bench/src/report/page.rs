@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 
 use super::targets::{Check, LINES, PEERS};
 use super::{Report, Results, chart, tables};
-use crate::benchmarks::{Name, density, latency};
+use crate::benchmarks::{Name, density, latency, notes};
 use crate::options::spelling;
 
 /// The directory of the published results.
@@ -53,6 +53,7 @@ fn update(directory: &Path, results: &Results) -> Result<()> {
                 crate::garden::report::publish(directory, report)?;
                 continue;
             }
+            Name::Notes => replace(&mut page, "end users", &notes::comparison(all))?,
             Name::Latency => {
                 replace(&mut page, "arrivals", &latency::comparison(all))?;
                 replace(&mut page, "latency losses", &losses(latency::parity(all)))?;

@@ -116,7 +116,12 @@ pub async fn fill(port: u16, keys: u32) -> Result<u32> {
 /// Counts WAL fsyncs. Backends publish statistics lazily, so each is told to do so first.
 pub async fn counters(port: u16, clients: &mut [Client]) -> Result<Counters> {
     for client in clients {
-        if let Client::Postgres(session) = client {
+        let session = match client {
+            Client::Postgres(session) => Some(session),
+            Client::Notes(editor) => editor.session(),
+            _ => None,
+        };
+        if let Some(session) = session {
             session.query("SELECT pg_stat_force_next_flush()").await?;
         }
     }

@@ -76,7 +76,8 @@ impl<'a> Setup<'a> {
         Ok(groups)
     }
 
-    async fn form(&self) -> Result<Group> {
+    /// Starts the nodes and forms the group, without an application.
+    pub async fn form(&self) -> Result<Group> {
         let mut group = Group::empty(System::Flower, self.options)?;
         for node in 0..self.nodes {
             let address = self.start_node(&mut group, node).await?;

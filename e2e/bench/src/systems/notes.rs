@@ -1,0 +1,255 @@
+//! Signed-in users of many tenants who read and edit notes, on Flower and on PostgreSQL.
+
+mod issuer;
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use http::Method;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::{Client, Group, System, flower, postgres};
+use crate::host::{process, scratch};
+use crate::http::{Http, Protocol, Route, once};
+use crate::options::Options;
+use crate::workload::{Call, Operation};
+use issuer::{AUDIENCE, ISSUER, Issuer};
+
+const TENANTS: u32 = 20;
+const USERS_PER_TENANT: u32 = 10;
+/// The partition in which the client token finds all keys.
+const SINGLE: &str = "single";
+
+const APPLICATION: &str = include_str!("../../apps/notes.js");
+const INSTALL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../node/tests/npm/install");
+const SCHEMA: &str = "CREATE TABLE notes \
+    (tenant text, k text, v text NOT NULL, editor text, PRIMARY KEY (tenant, k))";
+const STATEMENTS: [(&str, &str); 2] = [
+    ("get", "SELECT v FROM notes WHERE tenant = $1 AND k = $2"),
+    (
+        "put",
+        "UPDATE notes SET v = $3, editor = $4 WHERE tenant = $1 AND k = $2",
+    ),
+];
+
+/// The source of the calls.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Callers {
+    /// Each call comes from a random user of its key's tenant.
+    Users,
+    /// All calls come from a backend, and go to one partition.
+    Service,
+}
+
+/// A user, or the backend.
+struct Caller {
+    id: Option<String>,
+    tenant: String,
+    get: Route,
+    put: Route,
+}
+
+impl Caller {
+    fn new(tenant: &str, user: Option<(String, String)>) -> Self {
+        let (id, token) = user.unzip();
+        let bearer = token.map(|token| format!("Bearer {token}"));
+        let mut headers = vec![flower::JSON];
+        headers.extend(bearer.as_deref().map(|bearer| ("authorization", bearer)));
+        let route = |function| {
+            let path = format!("/v1/p/{tenant}/{function}");
+            Route::new(Method::POST, &path, &headers)
+        };
+        Self {
+            id,
+            tenant: tenant.into(),
+            get: route("q/get"),
+            put: route("m/put"),
+        }
+    }
+}
+
+/// The callers of each tenant. A key belongs to the tenant of its number's remainder.
+type Tenants = Arc<[Vec<Caller>]>;
+
+/// Three replicas with the notes.
+pub struct Notes {
+    /// Its nodes.
+    pub group: Group,
+    users: Tenants,
+}
+
+fn tenant(index: u32) -> String {
+    format!("tenant-{index}")
+}
+
+impl Notes {
+    /// Starts a system and loads `keys` notes.
+    pub async fn start(system: System, options: &Options, keys: u32) -> Result<Self> {
+        let issuer = Issuer::new()?;
+        let user = |at: u32, number: u32| {
+            let (id, tenant) = (format!("user-{at}-{number}"), tenant(at));
+            let token = issuer.token(&id, &tenant)?;
+            Ok(Caller::new(&tenant, Some((id, token))))
+        };
+        let users = (0..TENANTS)
+            .map(|at| (0..USERS_PER_TENANT).map(|n| user(at, n)).collect())
+            .collect::<Result<_>>()?;
+        let group = match system {
+            System::Flower => start_flower(options, &issuer, keys).await?,
+            _ => start_postgres(options, keys).await?,
+        };
+        Ok(Self { group, users })
+    }
+
+    /// Connects clients to the leader, whose index is also returned.
+    pub async fn connect(&self, callers: Callers, count: usize) -> Result<(usize, Vec<Client>)> {
+        let tenants = match callers {
+            Callers::Users => self.users.clone(),
+            Callers::Service => Arc::new([vec![Caller::new(SINGLE, None)]]),
+        };
+        let (leader, mut clients) = (self.group.leader().await?, Vec::new());
+        let port = self.group.ports[leader];
+        for _ in 0..count {
+            let connection = match self.group.system {
+                System::Flower => Connection::Flower(Http::connect(port, Protocol::Http1).await?),
+                _ => Connection::Postgres(
+                    postgres::Session::with_statements(port, &STATEMENTS).await?,
+                ),
+            };
+            clients.push(Client::Notes(Editor {
+                connection,
+                tenants: tenants.clone(),
+            }));
+        }
+        Ok((leader, clients))
+    }
+}
+
+async fn start_flower(options: &Options, issuer: &Issuer, keys: u32) -> Result<Group> {
+    let project = scratch(&options.data_dir)?;
+    let mut setup = flower::Setup::new(options, APPLICATION)?;
+    let key_file = project.path().join("key.json");
+    std::fs::write(&key_file, issuer.jwk())?;
+    let key_file = key_file.to_string_lossy();
+    let settings = [
+        ("FLOWER_JWT_ISSUER", ISSUER),
+        ("FLOWER_JWT_AUDIENCE", AUDIENCE),
+        ("FLOWER_JWT_KEYS_FILE", &*key_file),
+        ("FLOWER_LIMIT_CALLER_RATE", "1000000"),
+    ];
+    setup.settings = &settings;
+    let mut group = setup.form().await?;
+    deploy(options, project.path(), group.admin_ports[0])?;
+    for at in 0..TENANTS {
+        let keys: Vec<_> = (at..keys).step_by(TENANTS as usize).collect();
+        create(&group, &tenant(at), &keys).await?;
+    }
+    create(&group, SINGLE, &Vec::from_iter(0..keys)).await?;
+    group.files.push(project);
+    Ok(group)
+}
+
+/// Deploys the application as a user would: the CLI bundles it with its npm packages.
+fn deploy(options: &Options, project: &Path, port: u16) -> Result<()> {
+    let packages = process::output(&mut Command::new(INSTALL))?;
+    let modules = Path::new(packages.trim()).join("node_modules");
+    std::os::unix::fs::symlink(modules, project.join("node_modules"))?;
+    std::fs::write(project.join("app.js"), APPLICATION)?;
+    let mut command = process::command(&options.flower()?);
+    command
+        .arg("deploy")
+        .arg(project.join("app.js"))
+        .arg(format!("--admin-url=http://127.0.0.1:{port}"));
+    process::output(&mut command).map(drop)
+}
+
+/// Creates a partition with the notes of these numbers.
+async fn create(group: &Group, name: &str, keys: &[u32]) -> Result<()> {
+    let (leader, body) = (group.leader().await?, json!({ "name": name }).to_string());
+    let path = "/v1/admin/partitions";
+    once(group.admin_ports[leader], Method::POST, path, body).await?;
+    let mut http = Http::connect(group.ports[leader], Protocol::Http1).await?;
+    let path = format!("/v1/p/{name}/m/fill");
+    let route = Route::new(Method::POST, &path, &[flower::JSON]);
+    for keys in keys.chunks(1_000) {
+        let args = json!({ "keys": keys }).to_string();
+        flower::send_mutation(&mut http, &route, args.into()).await?;
+    }
+    Ok(())
+}
+
+async fn start_postgres(options: &Options, keys: u32) -> Result<Group> {
+    let group = postgres::start(options).await?;
+    let mut session = postgres::Session::open(group.ports[0]).await?;
+    let rows = format!(
+        "INSERT INTO notes SELECT 'tenant-' || i % {TENANTS}, 'k' || i, lpad(i::text, 64, 'x') \
+         FROM generate_series(0, {keys} - 1) i"
+    );
+    for statement in [SCHEMA, &rows, "VACUUM ANALYZE notes"] {
+        session.query(statement).await?;
+    }
+    Ok(group)
+}
+
+enum Connection {
+    Flower(Http),
+    Postgres(postgres::Session),
+}
+
+/// A client of [`Notes`].
+pub struct Editor {
+    connection: Connection,
+    tenants: Tenants,
+}
+
+#[derive(Deserialize)]
+struct Note<'a> {
+    reader: Option<&'a str>,
+    v: &'a str,
+}
+
+impl Editor {
+    /// Its connection, if that is to PostgreSQL.
+    pub fn session(&mut self) -> Option<&mut postgres::Session> {
+        match &mut self.connection {
+            Connection::Flower(_) => None,
+            Connection::Postgres(session) => Some(session),
+        }
+    }
+
+    /// Makes a call and checks the response, including the reader that Flower saw.
+    pub async fn call(&mut self, call: &Call) -> Result<()> {
+        let callers = &self.tenants[call.index as usize % self.tenants.len()];
+        let caller = &callers[rand::random_range(0..callers.len())];
+        let (id, writes) = (caller.id.as_deref(), call.operation == Operation::Write);
+        match &mut self.connection {
+            Connection::Flower(http) if writes => {
+                let args = flower::request(call).1;
+                let result = flower::send_mutation(http, &caller.put, args).await?;
+                ensure!(result.trim_ascii() == b"null", "put returned {result:?}");
+                Ok(())
+            }
+            Connection::Flower(http) => {
+                let body = http
+                    .send(&caller.get, None, flower::request(call).1)
+                    .await?;
+                let Note { reader, v } = serde_json::from_slice(&body)?;
+                ensure!(reader == id, "{id:?} read a note as {reader:?}");
+                call.check(v.as_bytes())
+            }
+            Connection::Postgres(session) if writes => {
+                let editor = id.unwrap_or_default();
+                let values = [&*caller.tenant, &call.key, &call.value, editor];
+                let tag = session.execute("put", &values).await?;
+                ensure!(tag == "UPDATE 1\0", "the update returned {tag:?}");
+                Ok(())
+            }
+            Connection::Postgres(session) => {
+                call.check(&session.execute("get", &[&caller.tenant, &call.key]).await?)
+            }
+        }
+    }
+}
