@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flower_api::{GroupId, Revision, export::Header};
+use flower_api::{GroupId, Revision, capacity::StorageFormat, export::Header};
 use flower_engine::{
     Entry, EntryKind, PatchBuilder, Write,
     admin::import::{self, Mark, Roots},
@@ -11,6 +11,7 @@ use flower_engine::{
 };
 use flower_store::{
     ImageError, ImageReader, LogPosition, LogRecord, Payload, Received, Receiving, SimDisk, State,
+    Verified,
 };
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -48,7 +49,11 @@ pub const LOG: Target = Target {
 /// The frames of a snapshot, without their checksums and each followed by [`FRAME_END`].
 pub const SNAPSHOT: Target = Target {
     name: "snapshot",
-    seeds: || vec![sample_snapshot()],
+    seeds: || {
+        [None, Some(StorageFormat::Dense)]
+            .map(sample_snapshot)
+            .into()
+    },
     run: snapshot,
 };
 
@@ -156,12 +161,16 @@ fn log_records() -> Vec<LogRecord> {
     (0..).zip(patches).map(record).collect()
 }
 
-fn sample_snapshot() -> Vec<u8> {
-    let (mut state, _) = State::open(Arc::new(SimDisk::new(1)), 2 << 20, 0).unwrap();
+fn sample_snapshot(format: Option<StorageFormat>) -> Vec<u8> {
+    let disk = Arc::new(SimDisk::new(1).with_storage_format(format));
+    let (mut state, _) = State::open(disk.clone(), 2 << 20, 0).unwrap();
     for record in log_records().into_iter().take(1) {
         state.apply(record.position, &record.payload).unwrap();
     }
-    let frames = ImageReader::new(state.view()).map(|frame| unsealed(&frame.unwrap()));
+    // A copy has no buffered writes, so that a dense one has blocks.
+    let copy = Verified::copy_of(state.view(), disk, 1 << 20).unwrap();
+    copy.install(&mut state).unwrap();
+    let frames = ImageReader::with_blocks(state.view()).map(|frame| unsealed(&frame.unwrap()));
     frames
         .flat_map(|frame| [&frame, FRAME_END].concat())
         .collect()

@@ -21,7 +21,7 @@ use crate::{
 
 #[cfg(feature = "sim")]
 pub use block::{is_block, sample_block};
-pub(crate) use read::{get, scan};
+pub(crate) use read::{get, scan, visit_block};
 pub(crate) use write::Change;
 
 type Bytes = &'static [u8];
@@ -85,6 +85,19 @@ impl<'a> Writer<'a> {
     ) -> Result<(), redb::Error> {
         let mut table = self.txn.open_table(tables::of_space(self.space))?;
         let growth = write::write(&mut table, changes, replaced)?;
+        self.grow(growth)
+    }
+
+    /// Appends blocks under their first keys. They must be valid and follow all stored records.
+    pub fn append(self, blocks: &[(&[u8], &[u8])]) -> Result<(), redb::Error> {
+        tables::append(self.txn, self.space, blocks)?;
+        let sizes = blocks
+            .iter()
+            .map(|(key, block)| block::entry_bytes(key, block));
+        self.grow(sizes.sum::<usize>() as i64)
+    }
+
+    fn grow(&self, growth: i64) -> Result<(), redb::Error> {
         let bytes = self.block_bytes.saturating_add_signed(growth).to_be_bytes();
         let mut own = self.txn.open_table(OWN)?;
         own.insert(own::BLOCK_BYTES, &bytes[..])?;

@@ -1,13 +1,14 @@
 //! The [`Disk`] trait for a data directory, and its file system implementation. Only this module
 //! uses `std::fs`, and it does not interpret file contents.
 
+pub(crate) mod readahead;
 mod writeback;
 
 use std::{
     fmt,
     fs::{self, File, OpenOptions},
     io::{self, Write},
-    os::unix::fs::MetadataExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
     sync::{
         Arc,
@@ -190,6 +191,8 @@ pub struct RealDisk {
 #[derive(Debug)]
 struct DataFile {
     file: FileBackend,
+    /// The state file again, without readahead.
+    lookups: Option<File>,
     writeback: Option<writeback::Writeback>,
     _lock: Arc<File>,
 }
@@ -206,7 +209,10 @@ impl StorageBackend for DataFile {
         self.file.len()
     }
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read(offset, out)
+        match &self.lookups {
+            Some(file) if readahead::is_lookup() => file.read_exact_at(out, offset),
+            _ => self.file.read(offset, out),
+        }
     }
     fn set_len(&self, len: u64) -> io::Result<()> {
         self.file.set_len(len)
@@ -298,12 +304,15 @@ impl Disk for RealDisk {
             .create(true)
             .truncate(false)
             .open(self.path(file))?;
-        let paced = (file == FileName::State && self.suffix.is_empty()).then(|| opened.try_clone());
+        let is_state = file == FileName::State && self.suffix.is_empty();
+        let lookups = is_state.then(|| readahead::open_without(&self.path(file)));
+        let paced = is_state.then(|| opened.try_clone());
         let writeback = paced.transpose()?.map(writeback::Writeback::new);
         let file = FileBackend::new(opened).map_err(io::Error::other)?;
         let _lock = Arc::clone(&self.lock);
         Ok(Box::new(DataFile {
             file,
+            lookups: lookups.transpose()?,
             writeback,
             _lock,
         }))

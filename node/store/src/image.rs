@@ -26,6 +26,12 @@ const HEADER: u8 = 1;
 const RUN: u8 = 2;
 const PIECE: u8 = 3;
 const TRAILER: u8 = 4;
+/// A run of a dense file's blocks. Only peers that ask for this kind and the next one get them.
+const BLOCKS: u8 = 5;
+/// A run of writes to the records in blocks. Each value starts with one of the two marks below.
+const CHANGES: u8 = 6;
+const DELETED: u8 = 0;
+const PRESENT: u8 = 1;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Header {

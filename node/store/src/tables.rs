@@ -84,3 +84,18 @@ pub(crate) mod own {
     /// `state.redb`: position and bytes of the configuration, postcard.
     pub(crate) const MEMBERSHIP: &[u8] = b"membership";
 }
+
+/// Appends entries, which must sort after all others in their table.
+pub(crate) fn append(
+    txn: &WriteTransaction,
+    space: Space,
+    rows: &[(&[u8], &[u8])],
+) -> Result<(), redb::Error> {
+    let mut table = txn.open_table(of_space(space))?;
+    let mut end = table.upper_bound_mut(std::ops::Bound::<&[u8]>::Unbounded)?;
+    for (key, value) in rows {
+        end.insert_before(*key, *value)?;
+    }
+    end.close()?;
+    Ok(())
+}

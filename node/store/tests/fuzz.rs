@@ -6,6 +6,7 @@ use std::{
     sync::Arc,
 };
 
+use flower_api::capacity::StorageFormat;
 use flower_api::{ClusterId, MemberId, report::Recovery};
 use flower_engine::{Entry, entry::BadEntry};
 use flower_store::{
@@ -15,7 +16,7 @@ use flower_store::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::common::{MEMBER, at, committed, open_dir, open_state, settings};
+use crate::common::{MEMBER, at, committed, open_dir, settings};
 
 const COUNT: u32 = 6_000;
 const IMAGES: u32 = 300;
@@ -100,8 +101,8 @@ fn entries() {
     tally.must_be_deep();
 }
 
-fn receive(frames: &[Vec<u8>]) -> Result<bool, String> {
-    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(9));
+fn receive(frames: &[Vec<u8>], format: Option<StorageFormat>) -> Result<bool, String> {
+    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(9).with_storage_format(format));
     let mut receiving = Receiving::start(disk, 1 << 20).unwrap();
     for frame in frames {
         match receiving.accept(frame) {
@@ -118,16 +119,30 @@ fn receive(frames: &[Vec<u8>]) -> Result<bool, String> {
 
 #[test]
 fn snapshots() {
-    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
-    let mut state = open_state(&disk);
+    damage_snapshots(None);
+}
+
+#[test]
+fn snapshots_of_blocks() {
+    damage_snapshots(Some(StorageFormat::Dense));
+}
+
+fn damage_snapshots(format: Option<StorageFormat>) {
+    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1).with_storage_format(format));
+    let mut open = open_dir(&disk);
+    let (state, log) = (&mut open.state, &mut open.log);
     for index in 0..=60 {
         let record = committed(index);
+        log.append([record.clone()]);
         state.apply(record.position, &record.payload).unwrap();
+        if index == 40 {
+            state.checkpoint(log.flush().unwrap()).unwrap();
+        }
     }
-    let frames: Vec<Vec<u8>> = ImageReader::new(state.view())
+    let frames: Vec<Vec<u8>> = ImageReader::with_blocks(state.view())
         .map(|frame| frame.unwrap().to_vec())
         .collect();
-    assert_eq!(receive(&frames), Ok(true));
+    assert_eq!(receive(&frames, format), Ok(true));
     let mut dice = Dice::new(3);
     // Count only runs with a damaged frame. Reordered, missing and extra frames fail the first
     // check.
@@ -154,7 +169,7 @@ fn snapshots() {
                 sent[which] = frame;
             }
         }
-        let got = receive(&sent);
+        let got = receive(&sent, format);
         if sent == frames {
             continue;
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use flower_api::capacity::StorageFormat;
 use flower_engine::{PatchBuilder, Space, View};
 use flower_store::{
     Bounds, Disk, FileName, ImageError, ImageReader, Payload, Received, Receiving, SimDisk, State,
@@ -369,4 +370,59 @@ fn a_power_cut_at_any_moment_of_an_install_leaves_the_old_state_or_the_new() {
     }
     println!("{old} old, {new} new");
     assert!(old > 0 && new > 0, "{old} old, {new} new");
+}
+
+#[test]
+fn blocks_and_buffered_writes_give_the_same_state_in_either_format() {
+    let disk_with =
+        |format| -> Arc<dyn Disk> { Arc::new(SimDisk::new(1).with_storage_format(Some(format))) };
+    let mut leader = open_dir(&disk_with(StorageFormat::Dense));
+    let mut bulk = PatchBuilder::new();
+    bulk.put(Space::Cells, &b"large"[..], vec![7; 3 << 20]);
+    for n in 0..30_000_u64 {
+        let value = format!(
+            "{:08}{{\"status\":\"open\",\"hash\":{}}}",
+            1,
+            Chance(n + 1).next()
+        );
+        bulk.put(Space::Cells, format!("key {n:05}"), value.repeat(3));
+    }
+    let first = record(1, 0, entry(1, vec![bulk]));
+    for record in [first].into_iter().chain((1..=80).map(committed)) {
+        leader.log.append([record.clone()]);
+        leader
+            .state
+            .apply(record.position, &record.payload)
+            .unwrap();
+        if record.position.index == 50 {
+            leader
+                .state
+                .checkpoint(leader.log.flush().unwrap())
+                .unwrap();
+        }
+    }
+    let theirs = leader.state.view();
+    assert_ne!(
+        theirs.totals(),
+        theirs.committed_totals(),
+        "writes are buffered"
+    );
+    let blocks = Vec::from_iter(ImageReader::with_blocks(theirs.clone()).map(Result::unwrap));
+    let size = |frames: &[Bytes]| frames.iter().map(Bytes::len).sum::<usize>();
+    assert!(size(&blocks) + (1 << 20) < size(&frames(&leader.state)));
+
+    for format in [StorageFormat::Dense, StorageFormat::Plain] {
+        let disk = disk_with(format);
+        let mut state = open_state(&disk);
+        receive(&disk, &blocks)
+            .unwrap()
+            .install(&mut state)
+            .unwrap();
+        let view = state.view();
+        assert_eq!(view.storage_format(), Some(format));
+        assert_eq!(view.recount().unwrap(), *theirs.totals());
+        assert_eq!(frames(&state), frames(&leader.state));
+        let (ours, sent) = (view.encoded_bytes(), size(&blocks) as u64);
+        assert!(format == StorageFormat::Plain || ours.abs_diff(sent) < sent / 10);
+    }
 }

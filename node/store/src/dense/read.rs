@@ -116,3 +116,22 @@ fn backward(
     }
     Ok(())
 }
+
+/// Visits all records of a block. Fails if it is malformed or empty, if it does not begin with
+/// `first`, or if `visit` rejects a record.
+pub(crate) fn visit_block(
+    first: &[u8],
+    block: &[u8],
+    visit: &mut impl FnMut(&[u8], &[u8]) -> bool,
+) -> Result<(), redb::Error> {
+    let mut reader = Reader::new(block).ok_or_else(damaged)?;
+    let (mut key, mut buffer, mut expected) = (Key::default(), Vec::new(), Some(first));
+    while expected.is_some() || !reader.is_done() {
+        let (key, _, value) = reader.next(first, &mut key).ok_or_else(damaged)?;
+        let value = value.decode(&mut buffer).ok_or_else(damaged)?;
+        if expected.take().is_some_and(|first| first != key) || !visit(key, value) {
+            return Err(damaged());
+        }
+    }
+    Ok(())
+}

@@ -1,17 +1,19 @@
 //! The sending side of a snapshot: encodes a view as frames. It ends with an error instead of the
 //! trailer if the records do not match the state checksum.
 
-use std::{ops::Bound, sync::Arc};
+mod blocks;
+
+use std::{collections::VecDeque, ops::Bound, sync::Arc};
 
 use bytes::{BufMut, Bytes};
 use flower_api::limits::FRAME_BYTES;
-use flower_engine::{Direction, Space, View, ViewError};
+use flower_engine::{Direction, Space, View, ViewError, Write};
 use serde::Serialize;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
 use super::{FORMAT, HASH_BYTES, HEADER, Header, MAGIC, PIECE, RUN, TRAILER, Trailer};
 use crate::{
-    damage,
+    damage, dense,
     disk::FileName,
     error::Fatal,
     view::{StateView, Totals},
@@ -27,6 +29,8 @@ pub struct ImageReader {
     hash: Xxh3,
     totals: Totals,
     sent_bytes: u64,
+    /// If blocks are sent as they are, the buffered writes to them that are still to be sent.
+    changes: Option<VecDeque<Write>>,
 }
 
 enum Stage {
@@ -53,6 +57,7 @@ impl ImageReader {
             hash: Xxh3::new(),
             totals: Totals::default(),
             sent_bytes: 0,
+            changes: None,
         }
     }
 
@@ -68,6 +73,9 @@ impl ImageReader {
 
     /// The approximate size of all frames.
     pub fn total_bytes(&self) -> u64 {
+        if self.changes.is_some() {
+            return self.view.encoded_bytes() + 4096;
+        }
         let totals = self.view.committed_totals();
         totals.stored_bytes() + totals.all_records() * 4 + 4096
     }
@@ -81,10 +89,18 @@ impl ImageReader {
                     self.stage = Self::enter(0);
                     return self.header().map(Some);
                 }
-                Stage::Trailer => return self.trailer().map(Some),
+                Stage::Trailer => {
+                    let changes = self.next_changes()?;
+                    return changes.map_or_else(|| self.trailer(), Ok).map(Some);
+                }
                 Stage::Space { space, from } => {
-                    if let Some(frame) = self.run(space, from.as_ref().map(Vec::as_slice))? {
-                        return Ok(Some(frame));
+                    let from = from.as_ref().map(Vec::as_slice);
+                    let frame = match self.changes.is_some() && dense::is_packed(space) {
+                        true => self.blocks(space, from)?,
+                        false => self.run(space, from)?,
+                    };
+                    if frame.is_some() {
+                        return Ok(frame);
                     }
                 }
                 Stage::Piece { space, key, rest } => return Ok(Some(self.piece(space, key, rest))),
@@ -132,14 +148,9 @@ impl ImageReader {
         let mut body = vec![space as u8];
         let mut next = Self::enter(space as u8 + 1);
         let visit = &mut |key: &[u8], value: &[u8]| {
-            let size = key.len() + value.len() + 2 * size_of::<u32>() + FRAME_OVERHEAD;
-            let fits = (body.len() + size) as u64 <= FRAME_BYTES;
+            let fits = put_entry(&mut body, key, &[value]);
             if fits {
                 self.totals.add(space, key, value);
-                body.put_u32(key.len() as u32);
-                body.put_u32(value.len() as u32);
-                body.extend_from_slice(key);
-                body.extend_from_slice(value);
             } else if body.len() == 1 {
                 self.totals.add(space, key, value);
                 let (key, rest) = (key.to_vec(), Bytes::copy_from_slice(value));
@@ -192,6 +203,24 @@ impl Iterator for ImageReader {
     fn next(&mut self) -> Option<Self::Item> {
         self.advance().transpose()
     }
+}
+
+/// Appends a key and the parts of its value to a frame's body, if they fit.
+fn put_entry(body: &mut Vec<u8>, key: &[u8], value: &[&[u8]]) -> bool {
+    let length: usize = value.iter().map(|part| part.len()).sum();
+    let fits = fits_frame(body.len() + key.len() + length);
+    if fits {
+        body.put_u32(key.len() as u32);
+        body.put_u32(length as u32);
+        body.extend_from_slice(key);
+        value.iter().for_each(|part| body.extend_from_slice(part));
+    }
+    fits
+}
+
+/// Whether a frame has room for these bytes and the lengths of one more entry.
+fn fits_frame(bytes: usize) -> bool {
+    (bytes + 2 * size_of::<u32>() + FRAME_OVERHEAD) as u64 <= FRAME_BYTES
 }
 
 fn unreadable(error: &ViewError) -> Fatal {

@@ -1,9 +1,10 @@
 //! The receiving side of a snapshot: writes it to a separate file in bounded memory, then replaces
 //! the state with it.
 
+mod blocks;
 mod replay;
 
-use std::{ops::Bound, sync::Arc};
+use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 use flower_api::{
@@ -15,8 +16,8 @@ use redb::{Durability, WriteTransaction};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::{
-    FORMAT, HEADER, Header, ImageError, ImageReader, MAGIC, PIECE, RUN, TRAILER, Trailer, decoded,
-    open_frame, refused,
+    BLOCKS, CHANGES, FORMAT, HEADER, Header, ImageError, ImageReader, MAGIC, PIECE, RUN, TRAILER,
+    Trailer, decoded, open_frame, refused,
 };
 use crate::{
     backend::{self, OpenFile},
@@ -145,6 +146,8 @@ impl Receiving {
             (HEADER, false) => self.take_header(body)?,
             (RUN, true) => self.take_run(body)?,
             (PIECE, true) => self.take_piece(body)?,
+            (BLOCKS, true) => self.take_blocks(body)?,
+            (CHANGES, true) => self.take_changes(body)?,
             (TRAILER, true) => {
                 self.take_trailer(body)?;
                 return Ok(Received::Whole(Box::new(Verified { receiving: self })));
@@ -176,27 +179,18 @@ impl Receiving {
         }
     }
 
-    fn take_run(&mut self, mut body: &[u8]) -> Result<(), ImageError> {
+    fn take_run(&mut self, body: &[u8]) -> Result<(), ImageError> {
+        let (space, rows) = self.take_entries(body)?;
+        self.insert(space, &rows)
+    }
+
+    /// The space of a run, and its keys and values.
+    fn take_entries<'a>(&mut self, mut body: &'a [u8]) -> Result<(Space, Entries<'a>), ImageError> {
         if self.partial.is_some() {
             return Err(refused("a large value is truncated"));
         }
         let space = self.take_space(&mut body)?;
-        let mut rows = Vec::new();
-        while !body.is_empty() {
-            if body.remaining() < 8 {
-                return Err(refused("a run of records is truncated"));
-            }
-            let (key, value) = (body.get_u32() as usize, body.get_u32() as usize);
-            let Some((row, rest)) = key
-                .checked_add(value)
-                .and_then(|size| body.split_at_checked(size))
-            else {
-                return Err(refused("a run of records is truncated"));
-            };
-            rows.push(row.split_at(key));
-            body = rest;
-        }
-        self.insert(space, &rows)
+        Ok((space, entries(body)?))
     }
 
     fn take_piece(&mut self, mut body: &[u8]) -> Result<(), ImageError> {
@@ -250,10 +244,7 @@ impl Receiving {
         if let Some((key, _)) = rows.last() {
             self.last = Some((space, key.to_vec()));
         }
-        let failed = |e: redb::Error| Fatal::with(FILE, "receiving a snapshot", e);
-        if space != Space::Meta && dense::is_undecided(&self.totals) {
-            self.choose_checksums().map_err(failed)?;
-        }
+        self.prepare_for(space)?;
         let (totals, wanted) = (self.totals, self.wanted);
         let txn = self.transaction().map_err(failed)?;
         let written = match dense::Writer::open(txn, space, &totals, wanted).map_err(failed)? {
@@ -264,12 +255,20 @@ impl Receiving {
                     .collect();
                 writer.write(&changes, &mut |_, _| ())
             }
-            None => append(txn, space, rows),
+            None => tables::append(txn, space, rows),
         };
         written.map_err(failed)?;
         for (key, value) in rows {
             self.totals.add(space, key, value);
             self.uncommitted += (key.len() + value.len()) as u64;
+        }
+        Ok(())
+    }
+
+    /// Settles the page checksums before the first record that follows the metadata.
+    fn prepare_for(&mut self, space: Space) -> Result<(), Fatal> {
+        if space != Space::Meta && dense::is_undecided(&self.totals) {
+            self.choose_checksums().map_err(failed)?;
         }
         Ok(())
     }
@@ -295,9 +294,7 @@ impl Receiving {
     fn commit(&mut self) -> Result<(), Fatal> {
         self.uncommitted = 0;
         match self.txn.take() {
-            Some(txn) => txn
-                .commit()
-                .map_err(|e| Fatal::with(FILE, "receiving a snapshot", e)),
+            Some(txn) => txn.commit().map_err(|e| failed(e.into())),
             None => Ok(()),
         }
     }
@@ -318,8 +315,7 @@ impl Receiving {
             ));
         }
         if dense::is_undecided(&self.totals) {
-            let chosen = self.choose_checksums();
-            chosen.map_err(|e| Fatal::with(FILE, "receiving a snapshot", e))?;
+            self.choose_checksums().map_err(failed)?;
         }
         self.commit()?;
         Ok(())
@@ -424,16 +420,23 @@ impl Verified {
     }
 }
 
-fn append(
-    txn: &WriteTransaction,
-    space: Space,
-    rows: &[(&[u8], &[u8])],
-) -> Result<(), redb::Error> {
-    let mut table = txn.open_table(tables::of_space(space))?;
-    let mut end = table.upper_bound_mut(Bound::<&[u8]>::Unbounded)?;
-    for (key, value) in rows {
-        end.insert_before(*key, *value)?;
+type Entries<'a> = Vec<(&'a [u8], &'a [u8])>;
+
+fn entries(mut body: &[u8]) -> Result<Entries<'_>, ImageError> {
+    let (mut rows, truncated) = (Vec::new(), || refused("a run of records is truncated"));
+    while !body.is_empty() {
+        if body.remaining() < 8 {
+            return Err(truncated());
+        }
+        let (key, value) = (body.get_u32() as usize, body.get_u32() as usize);
+        let row = key
+            .checked_add(value)
+            .and_then(|size| body.split_off(..size));
+        rows.push(row.ok_or_else(truncated)?.split_at(key));
     }
-    end.close()?;
-    Ok(())
+    Ok(rows)
+}
+
+fn failed(error: redb::Error) -> Fatal {
+    Fatal::with(FILE, "receiving a snapshot", error)
 }

@@ -12,11 +12,15 @@ use redb::{ReadOnlyTable, ReadTransaction};
 use crate::{
     backend::OpenFile,
     damage, dense,
+    disk::readahead::Lookup,
     overflow::{Overflow, Visit},
     tables,
 };
 
 type Table = ReadOnlyTable<&'static [u8], &'static [u8]>;
+
+/// A scan reads ahead once it has passed this many records.
+const LONG_SCAN: u32 = 1_000;
 
 /// The cached last key of a receipt shard. An empty shard has an empty key.
 type LastKey = OnceLock<Box<[u8]>>;
@@ -100,7 +104,28 @@ impl Stored {
         }
     }
 
-    fn has_blocks(&self, space: Space) -> bool {
+    /// Visits the undecoded blocks of a packed space in a dense file, by their first keys.
+    pub fn scan_blocks(
+        &self,
+        space: Space,
+        from: Bound<&[u8]>,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> Result<bool, redb::Error>,
+    ) -> Result<(), ViewError> {
+        self.read(space, || {
+            for entry in self
+                .table(space)?
+                .range::<&[u8]>((from, Bound::Unbounded))?
+            {
+                let (first, block) = entry?;
+                if !visit(first.value(), block.value())? {
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+
+    pub fn has_blocks(&self, space: Space) -> bool {
         self.block_bytes.is_some() && dense::is_packed(space)
     }
 
@@ -138,6 +163,7 @@ impl View for Stored {
         if space == Space::Receipts && self.is_after_receipts(key)? {
             return Ok(None);
         }
+        let _lookup = Lookup::begin();
         self.read(space, || {
             if let Some(overflow) = &self.overflow
                 && let Some(written) = overflow.get(space, key)?
@@ -164,7 +190,14 @@ impl View for Stored {
         if is_empty_range(from, to) {
             return Ok(());
         }
-        let visit = &mut |key: &[u8], value: &[u8]| damage::release(|| visit(key, value));
+        let (lookup, mut records) = (Lookup::begin(), 0_u32);
+        let visit = &mut |key: &[u8], value: &[u8]| {
+            records = records.wrapping_add(1);
+            if records == LONG_SCAN {
+                lookup.become_scan();
+            }
+            damage::release(|| visit(key, value))
+        };
         let scan_table = |visit: Visit<'_>| self.scan_table(space, (from, to), direction, visit);
         self.read(space, || match &self.overflow {
             Some(overflow) => overflow.scan(space, (from, to), direction, scan_table, visit),

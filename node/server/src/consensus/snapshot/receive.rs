@@ -21,7 +21,9 @@ use crate::{
         },
         transport::{
             links::Stream,
-            wire::{Purpose, SnapshotResponse, SnapshotStart, read_frame, write_frame},
+            wire::{
+                ACCEPTS_BLOCKS, Purpose, SnapshotResponse, SnapshotStart, read_frame, write_frame,
+            },
         },
         types::{SnapshotMeta, WireVote, decode, encode, log_id, stored_membership},
     },
@@ -175,7 +177,7 @@ impl Receiver {
 }
 
 async fn answer(write: &mut WriteHalf<Stream>, answer: &SnapshotResponse) -> std::io::Result<()> {
-    write_frame(write, 0, &encode(answer)).await
+    write_frame(write, ACCEPTS_BLOCKS, &encode(answer)).await
 }
 
 async fn start(env: &Env) -> Result<Receiving, String> {

@@ -22,7 +22,7 @@ use flower_store::{ImageReader, StateView};
 use parking_lot::Mutex;
 use tokio::{
     io::{ReadHalf, WriteHalf},
-    sync::{Notify, Semaphore, mpsc},
+    sync::{Notify, Semaphore, mpsc, oneshot},
 };
 
 use crate::{
@@ -30,7 +30,10 @@ use crate::{
         storage::space::Space,
         transport::{
             links::{CallError, Links, Stream, lost},
-            wire::{SMALL_FRAME, SnapshotResponse, SnapshotStart, read_frame, write_frame},
+            wire::{
+                ACCEPTS_BLOCKS, SMALL_FRAME, SnapshotResponse, SnapshotStart, read_frame,
+                write_frame,
+            },
         },
         types::{WireVote, decode, encode},
     },
@@ -188,14 +191,21 @@ pub(crate) async fn send(
         vote,
         total_bytes: view.encoded_bytes(),
     });
-    let frames = read_snapshot(links.env(), view);
+    let (send_view, chosen) = oneshot::channel();
+    let frames = read_snapshot(links.env(), chosen);
+    let begin = |accepts_blocks| {
+        if accepts_blocks && let Some((_, progress)) = &mut *outgoing.current.lock() {
+            progress.total_bytes = view.encoded_bytes();
+        }
+        let _ = send_view.send((view, accepts_blocks));
+    };
     let taken = Semaphore::new(WINDOW);
     let env = links.env();
     let writing = write_snapshot(env, &mut write, start, frames, &taken, outgoing);
     let done = tokio::select! {
         // Poll responses first: a refusal explains a failed write.
         biased;
-        answer = read_responses(env, &mut read, &taken) => answer,
+        answer = read_responses(env, &mut read, &taken, begin) => answer,
         failed = writing => Err(failed),
         () = outgoing.given_up.notified() => {
             Err("cancelled because the log retained for the transfer grew too large".into())
@@ -259,21 +269,29 @@ async fn write_snapshot(
     std::future::pending().await
 }
 
-/// Reads acknowledgements until the transfer ends, and returns the receiver's vote.
+/// Reads acknowledgements until the transfer ends, and returns the receiver's vote. After the first,
+/// `begin` learns whether the receiver accepts blocks.
 async fn read_responses(
     env: &Env,
     read: &mut ReadHalf<Stream>,
     taken: &Semaphore,
+    begin: impl FnOnce(bool),
 ) -> Result<WireVote, String> {
+    let mut begin = Some(begin);
     loop {
-        let answer = match env.within(FRAME_LIMIT, read_frame(read, SMALL_FRAME)).await {
-            Some(Ok(Some((_, body)))) => decode(&body).map_err(|e| e.to_string())?,
+        let (number, answer) = match env.within(FRAME_LIMIT, read_frame(read, SMALL_FRAME)).await {
+            Some(Ok(Some((number, body)))) => (number, decode(&body).map_err(|e| e.to_string())?),
             Some(Ok(None)) => return Err("the connection closed".into()),
             Some(Err(error)) => return Err(error.to_string()),
             None => return Err(format!("no response within {FRAME_LIMIT:?}")),
         };
         match answer {
-            SnapshotResponse::Taken => taken.add_permits(1),
+            SnapshotResponse::Taken => {
+                taken.add_permits(1);
+                if let Some(begin) = begin.take() {
+                    begin(number == ACCEPTS_BLOCKS);
+                }
+            }
             SnapshotResponse::Working => {}
             SnapshotResponse::Done(vote) => return Ok(vote),
             SnapshotResponse::Failed(why) => return Err(why),
@@ -282,12 +300,19 @@ async fn read_responses(
 }
 
 /// Reads a snapshot's frames on the snapshot thread, a few per job, so that a slow receiver never
-/// blocks the thread.
-fn read_snapshot(env: &Env, view: Arc<StateView>) -> mpsc::Receiver<Result<Bytes, String>> {
+/// blocks the thread. `start` yields the view, and whether to send its blocks.
+fn read_snapshot(
+    env: &Env,
+    start: oneshot::Receiver<(Arc<StateView>, bool)>,
+) -> mpsc::Receiver<Result<Bytes, String>> {
     let (send, frames) = mpsc::channel(1);
     let task_env = env.clone();
     env.tasks.spawn_brief("image reader", async move {
-        let mut reader = ImageReader::new(view);
+        let mut reader = match start.await {
+            Ok((view, true)) => ImageReader::with_blocks(view),
+            Ok((view, false)) => ImageReader::new(view),
+            Err(_) => return,
+        };
         loop {
             let read = task_env
                 .run_on(LaneId::Image, move || {

@@ -42,6 +42,10 @@ impl Purpose {
     }
 }
 
+/// The frame number of a snapshot's responses if the receiver accepts the blocks of a dense file.
+/// Older releases send 0, and ignore the number.
+pub(crate) const ACCEPTS_BLOCKS: u64 = 1;
+
 /// The frame size limit for everything except entries and snapshots.
 pub(crate) const SMALL_FRAME: u64 = 64 << 10;
 
