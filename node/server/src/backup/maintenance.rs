@@ -155,35 +155,35 @@ impl Leader {
         Ok(manifest)
     }
 
+    /// Compresses each part while the one before it is uploaded.
     async fn upload_parts(
         &self,
-        mut reader: ImageReader,
+        reader: ImageReader,
         parts: &Folder,
         manifest: &mut Manifest,
         job: &Tracker,
     ) -> Result<()> {
         job.update(|job| job.total_bytes = reader.total_bytes());
-        loop {
-            let compress = move || {
-                let mut chunk = ChunkWriter::new()?;
-                while !chunk.is_full()
-                    && let Some(frame) = reader.next()
-                {
-                    chunk.push(&frame?)?;
-                }
-                anyhow::Ok(chunk.finish()?.map(|bytes| (bytes, reader)))
-            };
-            let Some((bytes, rest)) = self.archive.env.run_on(LaneId::Backup, compress).await??
-            else {
-                return Ok(());
-            };
-            reader = rest;
-            let name = manifest.point.id().part(manifest.parts);
+        let compress = async |reader| {
+            let env = &self.archive.env;
+            env.run_on(LaneId::Backup, || next_part(reader)).await?
+        };
+        let mut next = compress(reader).await?;
+        while let Some((bytes, reader)) = next {
+            let (name, done) = (
+                manifest.point.id().part(manifest.parts),
+                reader.sent_bytes(),
+            );
             manifest.parts += 1;
             manifest.bytes += bytes.len() as u64;
-            self.archive.upload(parts, &name, bytes).await?;
-            job.update(|job| job.done_bytes = reader.sent_bytes().min(job.total_bytes));
+            let upload = self.archive.upload(parts, &name, bytes);
+            // An upload that was cancelled could land after the parts have been deleted.
+            let (compressed, uploaded) = tokio::join!(compress(reader), upload);
+            uploaded?;
+            next = compressed?;
+            job.update(|job| job.done_bytes = done.min(job.total_bytes));
         }
+        Ok(())
     }
 
     fn retained(&self) -> Retained {
@@ -279,6 +279,17 @@ impl Leader {
         }
         audit::summary(&restored.warnings).map_or(Ok(restored), |why| Err(anyhow!(why)))
     }
+}
+
+/// The next compressed part of a snapshot, and the reader of the rest.
+fn next_part(mut reader: ImageReader) -> Result<Option<(Vec<u8>, ImageReader)>> {
+    let mut chunk = ChunkWriter::new()?;
+    while !chunk.is_full()
+        && let Some(frame) = reader.next()
+    {
+        chunk.push(&frame?)?;
+    }
+    Ok(chunk.finish()?.map(|bytes| (bytes, reader)))
 }
 
 /// Matches object names by their numbers. Foreign names never match.
