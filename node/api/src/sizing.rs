@@ -155,6 +155,30 @@ impl MemoryPlan {
             + self.recent_bytes
             + self.query_cache_bytes
     }
+
+    /// The plan of a node without a memory limit, given this one for the host's memory. Larger
+    /// caches would take memory from other programs to duplicate the kernel's file cache.
+    #[must_use]
+    pub fn without_limit(self, policy: CachePolicy, load: Workload) -> Self {
+        let recent = load.recent_bytes.unwrap_or(UNLIMITED_RECENT_BYTES);
+        let values = UNLIMITED_VALUE_CACHE_BYTES;
+        self.with_caches_within(policy, PAGE_CACHE_PREFERRED_BYTES, values, recent)
+    }
+
+    /// Moves what exceeds these sizes to the headroom, unless the caches have fixed sizes.
+    fn with_caches_within(self, policy: CachePolicy, pages: u64, values: u64, recent: u64) -> Self {
+        if matches!(policy, CachePolicy::Fixed { .. }) {
+            return self;
+        }
+        let mut plan = Self {
+            page_cache_bytes: self.page_cache_bytes.min(pages),
+            value_cache_bytes: self.value_cache_bytes.min(values),
+            recent_bytes: self.recent_bytes.min(recent),
+            ..self
+        };
+        plan.headroom_bytes += self.planned_bytes() - plan.planned_bytes();
+        plan
+    }
 }
 
 /// The limit is too small.
@@ -193,6 +217,9 @@ const VALUE_CACHE_MIN_BYTES: u64 = 8 * MIB;
 const RECENT_PART: u64 = 16;
 const RECENT_MIN_BYTES: u64 = MIB;
 const RECENT_MAX_BYTES: u64 = 32 * MIB;
+/// The sizes on a node without a memory limit.
+const UNLIMITED_VALUE_CACHE_BYTES: u64 = 32 * MIB;
+const UNLIMITED_RECENT_BYTES: u64 = 4 * MIB;
 /// Query results get the value caches' memory divided by this, within bounds.
 const QUERY_CACHE_PART: u64 = 8;
 const QUERY_CACHE_MIN_BYTES: u64 = 2 * MIB;
@@ -415,6 +442,34 @@ mod tests {
         assert!(plan.value_cache_bytes >= 64 * MIB, "{plan:?}");
         let shares = plan.recent_bytes + plan.query_cache_bytes;
         assert!(plan.value_cache_bytes >= 4 * shares, "{plan:?}");
+    }
+
+    #[test]
+    fn without_a_limit_only_automatic_caches_are_small() {
+        let plan = |policy, load| {
+            let plan = split(64 * GIB, policy, load).unwrap();
+            let plan = plan.without_limit(policy, load);
+            [
+                plan.page_cache_bytes,
+                plan.value_cache_bytes,
+                plan.recent_bytes,
+            ]
+            .map(|b| b / MIB)
+        };
+        let load = Workload::default();
+        assert_eq!(plan(CachePolicy::default(), load), [16, 32, 4]);
+        let recent_bytes = Some(64 * MIB);
+        let given = Workload {
+            recent_bytes,
+            ..load
+        };
+        assert_eq!(plan(CachePolicy::default(), given), [16, 32, 64]);
+        let fixed = CachePolicy::Fixed {
+            page_cache_bytes: GIB,
+            value_cache_bytes: GIB,
+            headroom_percent: 10,
+        };
+        assert_eq!(plan(fixed, load), [1_024, 1_024, 32]);
     }
 
     #[test]

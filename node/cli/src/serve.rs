@@ -62,10 +62,13 @@ impl Prepared {
         config.workers = Policy::of(&config)
             .workload(limit, cpu_limit(&host))
             .workers;
-        let plan = config
+        let mut plan = config
             .profile
             .split(limit, config.cache, config.workload())
             .map_err(|e| format!("{e} (limit taken from {limit_source})"))?;
+        if limit_source == LimitSource::Host {
+            plan = plan.without_limit(config.cache, config.workload());
+        }
         let tokens = match &config.auth_dir {
             Some(dir) => Tokens::open(host.clone(), dir).map_err(|e| e.to_string())?,
             None => Tokens::off(),

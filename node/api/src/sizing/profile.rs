@@ -6,6 +6,9 @@ use crate::limits::MIB;
 /// Enough for a commit's pages. Log pages are rarely read again, and then from the kernel's cache.
 const LOG_PAGE_CACHE_BYTES: u64 = MIB;
 
+/// In the small profile, the page cache takes at most the limit divided by this.
+const SMALL_PAGE_CACHE_PART: u64 = 16;
+
 /// The value of `FLOWER_PROFILE`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Profile {
@@ -91,7 +94,31 @@ impl Profile {
         policy: CachePolicy,
         load: Workload,
     ) -> Result<MemoryPlan, CannotFit> {
-        super::split_around(&self.reserved(), limit, policy, load)
+        let plan = super::split_around(&self.reserved(), limit, policy, load)?;
+        let pages = (limit / SMALL_PAGE_CACHE_PART).max(super::PAGE_CACHE_MIN_BYTES);
+        Ok(self.trimmed(plan, policy, pages))
+    }
+
+    /// Like [`super::resplit`], for this profile.
+    pub fn resplit(
+        self,
+        running: &MemoryPlan,
+        limit: u64,
+        policy: CachePolicy,
+        load: Workload,
+    ) -> Option<MemoryPlan> {
+        let plan = super::resplit(running, limit, policy, load)?;
+        Some(self.trimmed(plan, policy, running.page_cache_bytes))
+    }
+
+    /// A small node leaves its memory to the kernel's file cache, which holds each page only once
+    /// and in its dense form.
+    fn trimmed(self, plan: MemoryPlan, policy: CachePolicy, pages: u64) -> MemoryPlan {
+        let values = 2 * MIB + plan.limit_bytes.saturating_sub(128 * MIB) / 4;
+        match self {
+            Self::Standard => plan,
+            Self::Small => plan.with_caches_within(policy, pages, values, u64::MAX),
+        }
     }
 }
 
@@ -118,7 +145,11 @@ mod tests {
         let plan = Profile::Small.split(limit, policy, load).unwrap();
         assert_eq!(plan.planned_bytes() + plan.headroom_bytes, limit);
 
-        let grown = crate::sizing::resplit(&plan, 160 * MIB, policy, load).unwrap();
+        assert_eq!(plan.page_cache_bytes + plan.value_cache_bytes, 10 * MIB);
+
+        let grown = (Profile::Small.resplit(&plan, 160 * MIB, policy, load)).unwrap();
+        assert_eq!(grown.page_cache_bytes, plan.page_cache_bytes);
+        assert_eq!(grown.planned_bytes() + grown.headroom_bytes, 160 * MIB);
         assert_eq!(grown.log_bytes, plan.log_bytes);
         assert!(grown.value_cache_bytes > plan.value_cache_bytes);
     }

@@ -148,7 +148,7 @@ impl Policy {
     }
 
     fn resize(&self, running: &MemoryPlan, limit: u64, cpus: Option<u32>) -> Resize {
-        if let Some(plan) = sizing::resplit(running, limit, self.cache, self.load) {
+        if let Some(plan) = self.profile.resplit(running, limit, self.cache, self.load) {
             return Resize::InPlace(plan);
         }
         match self
@@ -176,7 +176,8 @@ impl Monitor {
             }
             return Ok(());
         }
-        let Some(plan) = sizing::resplit(&running, limit, policy.cache, policy.load) else {
+        let Some(plan) = (policy.profile).resplit(&running, limit, policy.cache, policy.load)
+        else {
             let least = policy.min_limit(&running).div_ceil(MIB);
             let why = format!(
                 "the node needs {least} MiB until it restarts; restart it with the new limit"
