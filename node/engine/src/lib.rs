@@ -21,7 +21,7 @@ pub mod txn;
 pub use data::entry::{Entry, EntryKind};
 pub use data::key::Space;
 pub use data::reads::{ReadSet, ReadSetBuilder, Window};
-pub use data::types::validate_row;
+pub use data::types::{fits, validate_row};
 pub use data::view::{Direction, Overlay, Patch, PatchBuilder, View, Write};
 pub use deploy::{DeployError, Deployment, PlannedDeployment};
 pub use error::{CallError, ViewError};

@@ -162,6 +162,15 @@ await test("users share the evaluation of a query that ignores the caller", asyn
   assert.equal((await follower.metric("flower_query_evaluations_total")) - before, 2);
 });
 
+await test("a query that reads the caller is evaluated once for each user", async () => {
+  const [learner, ...others] = Array.from({ length: 6 }, (_, n) => user(`person${n}`));
+  const own = (db, n) => db.query("review", { user: `person${n}` });
+  await own(learner, 0);
+  const before = await follower.metric("flower_query_evaluations_total");
+  for (const [n, db] of others.entries()) assert.deepEqual(await own(db, n + 1), []);
+  assert.equal((await follower.metric("flower_query_evaluations_total")) - before, others.length);
+});
+
 await test("an expired watch ends, and resumes with a refreshed token", async () => {
   const short = jwt({ sub: "frank", exp: now() + 2 });
   let token = short;

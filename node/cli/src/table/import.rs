@@ -141,7 +141,7 @@ impl Import<'_> {
 
     fn check_size(&self, row: &Row) -> Result<(), Invalid> {
         let limit = self.write.max_row_size.unwrap_or(limits::RECORD_BYTES);
-        let size = row.value.to_string().len() as u64;
+        let size = row.json().len() as u64;
         if size <= limit {
             return Ok(());
         }
@@ -223,7 +223,7 @@ impl UniqueValues {
             let Some(values) = values.filter(|values| !values.iter().any(|v| v.is_array())) else {
                 continue;
             };
-            let hash = self.0.hasher().hash_one((name, json!(values).to_string()));
+            let hash = self.0.hasher().hash_one((name, values));
             if let Some(first) = self.0.get(&hash) {
                 let fields = index.on.join(" and ");
                 let why = format!("has the same {fields} as line {first}, but {name} is unique");

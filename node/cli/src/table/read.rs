@@ -63,6 +63,13 @@ pub struct Row {
     pub value: Value,
 }
 
+impl Row {
+    /// Its JSON, encoded faster than `Display` would.
+    pub(super) fn json(&self) -> String {
+        serde_json::to_string(&self.value).expect("a JSON value has an encoding")
+    }
+}
+
 /// Why a row or a whole file cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Invalid {

@@ -9,6 +9,10 @@ use serde_json::{Map, Value};
 
 /// The first reason why a field of this type cannot hold `value`.
 pub(super) fn mismatch(ty: &FieldType, value: &Value) -> Option<FieldError> {
+    if flower_engine::fits(ty, value) {
+        return None;
+    }
+    // The value may fit after a conversion, such as that of a time.
     let table = Table {
         fields: vec![(String::new(), ty.clone())],
         ..Table::default()

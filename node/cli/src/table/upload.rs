@@ -230,7 +230,7 @@ impl<'a> Upload<'a> {
             let row = row.map_err(|error| {
                 Failure::here(format!("the file changed after it was validated: {error}"))
             })?;
-            let (position, json) = (row.position, row.value.to_string());
+            let (position, json) = (row.position, row.json());
             bytes += json.len();
             let id = self.rows.take_id();
             self.pending.push_back(Pending { position, json, id });

@@ -79,7 +79,7 @@ pub fn validate_row(table: &Table, row: &mut Map<String, Value>) -> Result<(), V
 }
 
 /// Whether a value has the type, without conversion.
-pub(crate) fn fits(ty: &FieldType, value: &Value) -> bool {
+pub fn fits(ty: &FieldType, value: &Value) -> bool {
     let mut errors = Errors::default();
     check(ty, value, "", &mut errors);
     errors.0.is_empty()

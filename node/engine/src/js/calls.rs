@@ -93,6 +93,16 @@ pub(super) fn check_args<'a>(
     args: &'a str,
     limits: &Limits,
 ) -> Result<Cow<'a, str>, CallError> {
+    parse_args(name, function, args, limits).map(|(text, _)| text)
+}
+
+/// Like [`check_args`], and also returns them parsed.
+pub(super) fn parse_args<'a>(
+    name: &str,
+    function: &Function,
+    args: &'a str,
+    limits: &Limits,
+) -> Result<(Cow<'a, str>, Value), CallError> {
     let bytes = args.len() as u64;
     if bytes > limits.args_bytes {
         let what = format!("the argument object of {name}");
@@ -133,10 +143,9 @@ pub(super) fn check_args<'a>(
         );
     }
     if errors.0.is_empty() {
-        return Ok(if converted {
-            value.to_string().into()
-        } else {
-            args.into()
+        return Ok(match converted {
+            true => (value.to_string().into(), value),
+            false => (args.into(), value),
         });
     }
     let detail = format!("invalid arguments for {name}: {}", errors.text());

@@ -328,6 +328,8 @@ impl Engine {
     pub fn save(&self) {
         self.meter.promises.release();
         self.runtime.run_gc();
+        // SAFETY: the context keeps its runtime alive, and loading has ended.
+        unsafe { heap::add_empty_slabs(self.context.get_runtime_ptr(), &self.meter) };
         // Otherwise, a heap just below the threshold would be collected after every reset.
         let threshold = self.meter.heap() + self.meter.heap() / 2;
         // SAFETY: the context keeps its runtime alive.

@@ -5,6 +5,7 @@
 mod arena;
 mod mapping;
 mod pages;
+mod size_classes;
 mod snapshot;
 
 use std::{
@@ -21,6 +22,7 @@ use super::meter::Meter;
 
 #[cfg(test)]
 pub(super) use pages::UNTRACKED;
+pub(super) use size_classes::add_empty_slabs;
 pub(super) use snapshot::Suspended;
 
 /// The header of every block. It has 32 bytes, so that the payload is aligned for any C type.

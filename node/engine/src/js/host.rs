@@ -4,7 +4,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, rc::Rc};
 
-use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, object::Property};
+use rquickjs::{Ctx, Error, Exception, Function, IntoJs, Object, Value, object::Property};
 
 use super::{
     callee,
@@ -84,6 +84,18 @@ fn limit(number: f64) -> Option<u64> {
     (number >= 0.0).then_some(number as u64)
 }
 
+/// An end user's claims, which arrive like a row, or else the kind of caller.
+struct CallerValue(String);
+
+impl<'js> IntoJs<'js> for CallerValue {
+    fn into_js(self, ctx: &Ctx<'js>) -> Result<Value<'js>, Error> {
+        match self.0.starts_with('{') {
+            true => Row(self.0).into_js(ctx),
+            false => self.0.into_js(ctx),
+        }
+    }
+}
+
 /// Adds a function that acts on the transaction.
 macro_rules! acts {
     ($object:expr, $ctx:expr, $slot:expr, $name:literal, |$db:ident $(, $arg:ident: $ty:ty)*| $act:expr) => {{
@@ -115,7 +127,10 @@ pub(super) fn functions<'js>(
             db.job(&name, &method, &value, &options)
         }
     );
-    acts!(host, ctx, slot, "caller", |db| db.read_caller());
+    acts!(host, ctx, slot, "caller", |db, is_known: bool| {
+        let caller = db.read_caller()?;
+        Ok((!is_known).then_some(CallerValue(caller)))
+    });
     acts!(host, ctx, slot, "deny", |db, name: String| db.deny(&name));
     // Cached, because thousands of cells can fail at the same call site. It needs no transaction,
     // since an action has none.

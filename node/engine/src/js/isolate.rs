@@ -2,6 +2,7 @@
 //! once, evaluates calls under limits, and reports when it must be replaced.
 
 mod actions;
+mod insertions;
 mod inspection;
 mod owner;
 mod timers;
@@ -37,8 +38,6 @@ use crate::{
 pub(super) use inspection::Inspection;
 use owner::Owner;
 
-/// Calls after which an isolate is replaced. Reloading delays the queued calls by milliseconds.
-const MOST_CALLS: u32 = 100_000;
 /// Calls after which the memory of an isolate is measured, even without a reset.
 const MEASURE_EVERY: u32 = 256;
 
@@ -64,6 +63,7 @@ pub struct Isolate {
     failed_reads: Option<ReadSet>,
     failed_cost: Option<Cost>,
     rows_read: u64,
+    has_read_caller: bool,
 }
 
 impl Isolate {
@@ -97,6 +97,7 @@ impl Isolate {
             failed_reads: None,
             failed_cost: None,
             rows_read: 0,
+            has_read_caller: false,
         })
     }
 
@@ -184,11 +185,13 @@ impl Isolate {
         }
         let function = calls::find(&deployment.manifest, kind, name)?;
         let args = if args.is_empty() { "{}" } else { args };
-        let args = &*calls::check_args(name, function, args, &self.limits)?;
+        let (args, parsed) = calls::parse_args(name, function, args, &self.limits)?;
         let writable = kind == FunctionKind::Mutation;
-        let transaction = self.begin(view, caller, stamp, deadline, writable)?;
-        let (outcome, running) = self.run(transaction, deadline, |engine| {
-            engine.invoke(kind, name, args, stamp)
+        let mut transaction = self.begin(view, caller, stamp, deadline, writable)?;
+        let inserted = insertions::run(&mut transaction, name, parsed);
+        let (outcome, running) = self.run(transaction, deadline, |engine| match inserted {
+            Some(inserted) => inserted.finish(engine, stamp),
+            None => engine.invoke(kind, name, &args, stamp),
         });
         let validated = match running {
             Some(mut running) => {
@@ -231,6 +234,7 @@ impl Isolate {
         self.failed_reads = None;
         self.failed_cost = None;
         self.rows_read = 0;
+        self.has_read_caller = false;
         self.meter.console.borrow_mut().clear();
     }
 
@@ -311,7 +315,7 @@ impl Isolate {
             bad_cursor: false,
         }));
         self.meter.begin(&limits, deadline);
-        self.calls += 1;
+        self.calls = self.calls.wrapping_add(1);
         if self.calls.is_multiple_of(MEASURE_EVERY) {
             self.engine.measure_snapshot();
         }
@@ -320,6 +324,8 @@ impl Isolate {
         self.rows_read = running
             .as_ref()
             .map_or(0, |call| call.transaction.cost.rows_read);
+        self.has_read_caller =
+            (running.as_ref()).is_some_and(|call| call.transaction.has_read_caller);
         self.spent |= self.meter.stopped().is_some()
             || matches!(outcome, Outcome::Broken(_))
             || self.engine.has_jobs();
@@ -388,13 +394,10 @@ impl Isolate {
         self.failed_cost
     }
 
-    /// Whether this isolate must be replaced: it has served 100,000 calls, ran out of memory, was
-    /// interrupted, has pending promise jobs, or has given up its snapshot for lack of memory.
+    /// Whether this isolate must be replaced: it ran out of memory, was interrupted, has pending
+    /// promise jobs, or has given up its snapshot for lack of memory.
     pub fn must_recycle(&self) -> bool {
-        self.spent
-            || self.calls >= MOST_CALLS
-            || self.retains_too_much()
-            || self.engine.snapshot_bytes().is_none()
+        self.spent || self.retains_too_much() || self.engine.snapshot_bytes().is_none()
     }
 
     fn retains_too_much(&self) -> bool {
@@ -424,6 +427,11 @@ impl Isolate {
     /// The rows that the last evaluation read, whether or not it succeeded.
     pub fn rows_read(&self) -> u64 {
         self.rows_read
+    }
+
+    /// Whether the last evaluation read its caller, or tried to.
+    pub fn has_read_caller(&self) -> bool {
+        self.has_read_caller
     }
 
     /// The gas used by the last evaluation, or by loading the bundle if there was none.

@@ -503,11 +503,10 @@
   // Cleared before every call.
   let knownCaller;
   function caller() {
-    const text = host.caller();
-    if (text[0] !== "{") return deepFreeze({ kind: text, id: null, claims: {} });
+    const who = host.caller(knownCaller !== undefined);
     if (knownCaller === undefined) {
-      const claims = parse(text);
-      knownCaller = deepFreeze({ kind: "user", id: claims.sub, claims });
+      const claims = typeof who === "string" && who[0] !== "{" ? undefined : fromRow(who);
+      knownCaller = freeze(claims ? { kind: "user", id: claims.sub, claims } : { kind: who, id: null, claims: freeze({}) });
     }
     return knownCaller;
   }

@@ -6,6 +6,7 @@ mod determinism;
 mod examples;
 mod globals;
 mod hostile;
+mod insertions;
 mod jobs;
 mod locale;
 mod memory;

@@ -10,11 +10,12 @@ use crate::CallError;
 
 impl Transaction {
     /// The claims of an end user as JSON, or else the kind of caller.
-    pub(crate) fn read_caller(&self) -> Result<String, DbError> {
+    pub(crate) fn read_caller(&mut self) -> Result<String, DbError> {
         if self.evaluating().is_some() {
             let why = "a derived value cannot read the caller; put the user's id in its key";
             return Err(DbError::Wrong(why.into()));
         }
+        self.has_read_caller = true;
         match &self.caller {
             Caller::Service | Caller::Admin | Caller::Action => Ok("service".into()),
             Caller::Anonymous => Ok("anonymous".into()),

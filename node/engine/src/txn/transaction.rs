@@ -86,6 +86,7 @@ pub(crate) struct Transaction {
     /// The clock for due times and leases.
     pub(crate) wall_ms: u64,
     pub caller: flower_api::access::Caller,
+    pub(crate) has_read_caller: bool,
     /// Set if this transaction evaluates a backfill batch.
     pub(crate) building: Option<Building>,
     /// Its writes on behalf of a concurrent backfill.
@@ -120,11 +121,30 @@ impl Transaction {
             stamp,
             wall_ms: stamp.now_ms,
             caller: Default::default(),
+            has_read_caller: false,
             building: None,
             backfill_writes: BackfillWrites::default(),
             minted: 0,
             patch_bytes: 0,
         }
+    }
+
+    /// Forgets all reads and writes of a call.
+    pub(crate) fn restart(&mut self) {
+        let (view, deployment) = (Arc::clone(&self.view), Arc::clone(&self.deployment));
+        let (stamp, deadline) = (self.stamp, self.deadline.clone());
+        *self = Self {
+            wall_ms: self.wall_ms,
+            caller: std::mem::take(&mut self.caller),
+            ..Self::new(
+                view,
+                deployment,
+                self.limits,
+                stamp,
+                deadline,
+                self.writable,
+            )
+        };
     }
 
     /// Returns the cost and the writes.
@@ -264,9 +284,14 @@ impl Transaction {
 
     /// Like [`Self::insert`], with the counter in the id starting at `first`.
     pub(crate) fn insert_from(&mut self, first: u32, table: &str, json: &str) -> Result<String> {
-        let deployment = self.writable(table)?;
-        declared(&deployment, table)?;
+        declared(&*self.writable(table)?, table)?;
         let row = self.parsed(table, json)?;
+        self.insert_row(first, table, row)
+    }
+
+    /// Like [`Self::insert_from`], for a parsed row.
+    pub(crate) fn insert_row(&mut self, first: u32, table: &str, row: Row) -> Result<String> {
+        let deployment = self.writable(table)?;
         if row.contains_key("id") {
             let why = format!("{table}.insert: ids are generated; leave 'id' out");
             return Err(DbError::Wrong(why));

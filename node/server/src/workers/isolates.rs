@@ -289,6 +289,11 @@ impl Isolates {
         self.kept.as_mut()?.take_failed_reads()
     }
 
+    /// Whether the last call read its caller, or tried to.
+    pub(crate) fn has_read_caller(&self) -> bool {
+        self.kept.as_ref().is_some_and(Isolate::has_read_caller)
+    }
+
     /// The exception of the last call, if it failed with `internal`. Clients see it only if
     /// [`super::Workers::tell_errors`] is enabled.
     pub fn thrown(&self) -> Option<&str> {

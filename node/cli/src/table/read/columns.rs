@@ -299,7 +299,7 @@ fn assemble(
     fields: &[(String, FieldType)],
     values: Vec<Result<Option<Value>, Invalid>>,
 ) -> Result<Value, Invalid> {
-    let mut row = Map::new();
+    let mut row = Map::with_capacity(fields.len());
     for ((name, _), value) in fields.iter().zip(values) {
         row.extend(value?.map(|value| (name.clone(), value)));
     }

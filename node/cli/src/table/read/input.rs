@@ -97,8 +97,16 @@ fn bytes<'a>(mut file: &'a File, bar: &ProgressBar) -> io::Result<Box<dyn BufRea
 
 /// Whether the bytes are not UTF-8, and read the same in the common Latin code pages: there are
 /// only shared symbols, and shared letters within words that are otherwise ASCII.
-fn is_plainly_western(bytes: impl BufRead) -> io::Result<bool> {
+fn is_plainly_western(mut bytes: impl BufRead) -> io::Result<bool> {
     let (mut run, mut before, mut found) = (Vec::new(), b' ', false);
+    // Most files are ASCII throughout.
+    while let ascii @ [.., last] = bytes.fill_buf()?
+        && ascii.is_ascii()
+    {
+        let length = ascii.len();
+        before = *last;
+        bytes.consume(length);
+    }
     for byte in bytes.bytes().chain([Ok(b' ')]) {
         let byte = byte?;
         if !byte.is_ascii() {
@@ -159,7 +167,7 @@ impl<'a> Text<'a> {
         let buffer = self.reader.fill_buf()?;
         let end = buffer
             .iter()
-            .position(|b| [delimiter, b'\r', b'\n'].contains(b));
+            .position(|b| *b == delimiter || matches!(b, b'\r' | b'\n'));
         let length = end.unwrap_or(buffer.len());
         out.extend_from_slice(&buffer[..length]);
         self.reader.consume(length);

@@ -6,6 +6,7 @@
 mod canonical;
 mod evaluate;
 mod pace;
+mod personal;
 
 use std::{
     sync::{
@@ -48,6 +49,7 @@ pub use canonical::canonical;
 pub(crate) use canonical::is_canonical;
 use evaluate::Evaluation;
 use pace::Pace;
+use personal::PersonalQueries;
 
 /// Evaluates and caches queries. Cheap to clone.
 #[derive(Clone)]
@@ -60,6 +62,7 @@ struct Inner {
     registry: Mutex<QueryRegistry>,
     active: Mutex<ActiveCache>,
     pace: Mutex<Pace>,
+    personal: PersonalQueries,
     /// The last stamp, whose seed is reused until the revision changes.
     stamp: Mutex<Option<Stamp>>,
     evaluations: AtomicU64,
@@ -83,6 +86,7 @@ impl Queries {
             registry: Mutex::new(QueryRegistry::new(cache_bytes, hub)),
             active: Mutex::default(),
             pace: Mutex::new(Pace::default()),
+            personal: PersonalQueries::default(),
             stamp: Mutex::default(),
             evaluations: AtomicU64::new(0),
         }))
@@ -136,7 +140,7 @@ impl Queries {
         deadline: Mono,
     ) -> Result<Answered, Box<Problem>> {
         let account = account(key);
-        if let Some(shared) = key.shared() {
+        if let Some(shared) = self.shared_key(key) {
             let answered = self
                 .answer_exact(&shared, account, permit, view.clone(), deadline)
                 .await?;
@@ -146,6 +150,13 @@ impl Queries {
         }
         self.answer_exact(key, account, permit, view, deadline)
             .await
+    }
+
+    /// The key that all end users share, unless the function is expected to read its caller.
+    fn shared_key(&self, key: &Key) -> Option<Key> {
+        key.caller.claims()?;
+        let function = key.name.rsplit('/').next()?;
+        key.shared().filter(|_| !self.0.personal.contains(function))
     }
 
     async fn answer_exact(
@@ -234,7 +245,7 @@ impl Queries {
         view: &Arc<StateView>,
     ) -> Result<Arc<Outcome>, Box<Problem>> {
         let account = account(key);
-        if let Some(shared) = key.shared() {
+        if let Some(shared) = self.shared_key(key) {
             let outcome = self
                 .exact_outcome_at(&shared, account, deployment, view)
                 .await?;

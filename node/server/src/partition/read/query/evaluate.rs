@@ -201,8 +201,12 @@ impl Queries {
             let (workers, ended) = (&queries.0.workers, env.clock.mono());
             workers.meters().charge(partition.name(), ended - started);
             let problem = result.as_ref().err();
+            let needs_identity = problem.is_some_and(|problem| problem.code == IDENTITY_NEEDED);
+            if needs_identity || (problem.is_none() && query.key.caller.claims().is_some()) {
+                (queries.0.personal).record(name, isolates.has_read_caller());
+            }
             // An evaluation that needed the caller's identity is repeated with it.
-            if problem.is_none_or(|problem| problem.code != IDENTITY_NEEDED) {
+            if !needs_identity {
                 let (report, scope) = (isolates.take_report(), &LogScope::current());
                 let observer = workers.observer();
                 observer.span(scope, "evaluate", (started, ended), Some(report.rows_read));
