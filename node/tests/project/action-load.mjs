@@ -71,11 +71,13 @@ for (const env of [memory(256), { ...memory(128), FLOWER_PROFILE: "small" }]) {
   });
 }
 
-test("jobs that each read more than fits take turns, and repeat no request", async (t) => {
+test("jobs and calls that each read more than fits take turns, and repeat no request", async (t) => {
   const { dev, call, requested } = await start(t, memory(256));
+  const calls = await Promise.all([..."xyz"].map((tag) => call("_", "a/read", { tag, pages: 16 })));
+  assert.deepEqual(calls, Array(3).fill([200, 16 * PAGE]));
   await Promise.all([..."abcde"].map((tag) => call("_", "m/start", { tag, pages: 24 })));
   await eventually(async () => assert.deepEqual(await dev.client.query("totals"), Array(5).fill(24 * PAGE), dev.log()));
-  requested(5 * 24);
+  requested(3 * 16 + 5 * 24);
 });
 
 test("a tenant that has used its share of memory leaves room for the others", async (t) => {

@@ -110,6 +110,11 @@ impl Meter {
         *self.deadline.borrow_mut() = deadline.clone();
     }
 
+    /// Gives an evaluation its full gas again.
+    pub fn renew_gas(&self) {
+        self.operations.set(0);
+    }
+
     /// Exchanges the gas and the console output of an action that waits for those of another.
     pub fn exchange(&self, other: Account) -> Account {
         Account {

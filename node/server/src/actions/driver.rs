@@ -23,7 +23,10 @@ use super::{
     own_heaps::OwnHeap,
     requests::{Context, Pending},
 };
-use crate::workers::{Assignment, Isolates, Placement, Report, StepRequest, Ticket};
+use crate::{
+    env::Mono,
+    workers::{Assignment, Isolates, Placement, Report, StepRequest, Ticket},
+};
 
 /// Error code: an action that cannot be replayed has lost its heap.
 pub(super) const STATE_LOST: &str = "action-state-lost";
@@ -32,7 +35,7 @@ pub(super) const STATE_LOST: &str = "action-state-lost";
 const PATIENCE: Duration = Duration::from_millis(100);
 /// An action gets no heap of its own until its responses fill this part of the memory for them.
 const LARGE_PART: u64 = 32;
-/// How often a job asks again for a heap of its own.
+/// How often an action asks again for a heap of its own.
 const HEAP_POLL: Duration = Duration::from_millis(50);
 
 /// One running action.
@@ -50,6 +53,8 @@ pub(super) struct Driver<'a> {
     handled_bytes: u64,
     new_bytes: u64,
     own_heap: Option<OwnHeap>,
+    /// When a client's call stops waiting for such a heap.
+    waits_until: Option<Mono>,
 }
 
 impl<'a> Driver<'a> {
@@ -64,6 +69,7 @@ impl<'a> Driver<'a> {
             handled_bytes: 0,
             new_bytes: 0,
             own_heap: None,
+            waits_until: None,
         }
     }
 
@@ -134,8 +140,9 @@ impl<'a> Driver<'a> {
     }
 
     /// A heap of its own, if the action drops most of what it receives, or if its responses would
-    /// soon not fit. In that case, a job waits for one.
-    async fn reserve_heap(&self) -> Option<OwnHeap> {
+    /// soon not fit. In that case it waits for one: a job as long as it takes, and a client's call
+    /// for half of its remaining time, since it may be about to end.
+    async fn reserve_heap(&mut self) -> Option<OwnHeap> {
         let Context {
             actions,
             call,
@@ -156,10 +163,20 @@ impl<'a> Driver<'a> {
             }
             let limit = plan.own_heaps_bytes;
             let heap = (actions.own_heaps).reserve(&call.partition, self.heap_bytes, limit);
-            if heap.is_some() || !is_cramped || call.job.is_none() {
+            if heap.is_some() || !is_cramped {
                 return heap;
             }
-            memory.wait(actions.node.group.env.sleep(HEAP_POLL)).await;
+            let group = &actions.node.group;
+            if call.job.is_some() {
+                memory.wait(group.env.sleep(HEAP_POLL)).await;
+                continue;
+            }
+            let now = group.now();
+            let halfway = now + (self.context.deadline() - now) / 2;
+            if now >= *self.waits_until.get_or_insert(halfway) {
+                return None;
+            }
+            group.env.sleep(HEAP_POLL).await;
         }
     }
 

@@ -28,7 +28,7 @@ struct Effects {
 impl Isolate {
     /// Delivers an action's new events. Unless this isolate ran its previous step and nothing since,
     /// `resumes` must be false, and the earlier events are replayed. All steps of an action share the
-    /// gas of one call.
+    /// gas of one call, which bounds a replay. Once it cannot be replayed, each step has that much.
     pub fn act(&mut self, run: &mut Run, resumes: bool, deadline: &Deadline) -> Step {
         let mut step = Step::default();
         run.identity = Arc::default();
@@ -61,6 +61,9 @@ impl Isolate {
     ) -> Result<(), Failure> {
         if resumes {
             self.meter.resume(deadline);
+            if !run.is_replayable() {
+                self.meter.renew_gas();
+            }
         } else {
             self.replay(run, deadline)?;
         }

@@ -148,6 +148,26 @@ fn an_action_without_its_events_goes_on_but_is_never_replayed() {
 }
 
 #[test]
+fn only_an_action_that_cannot_be_replayed_gets_new_gas_for_each_step() {
+    let source = APP.replace(
+        "console.log(name, n);",
+        "for (let i = 0; i < 500_000; i++);",
+    );
+    for forgets in [false, true] {
+        let mut world = world(&source);
+        let mut walker = Walker::new(&world, 1, 4);
+        let gas = [(); 4].map(|()| {
+            walker.step(&mut world, 0);
+            if forgets {
+                walker.run.forget_events();
+            }
+            world.isolate.gas()
+        });
+        assert_eq!(gas[3] < 2 * gas[0], forgets, "{gas:?}");
+    }
+}
+
+#[test]
 fn an_action_that_has_run_elsewhere_does_not_resume_its_old_state() {
     let mut worlds = [(); 3].map(|()| world(APP));
     let [mut moving, mut expected] = [1, 1].map(|number| Walker::new(&worlds[0], number, 5));
