@@ -157,7 +157,7 @@ impl<'a> Driver<'a> {
         let growth = self.heap_bytes.saturating_sub(self.first_heap_bytes);
         let drops_responses = self.handled_bytes >= self.heap_bytes.max(2 * growth);
         loop {
-            let is_cramped = !memory.has_room((2 * self.new_bytes + received / 8) as usize);
+            let is_cramped = !memory.has_room(self.expected_bytes() as usize);
             if !drops_responses && !is_cramped {
                 return None;
             }
@@ -178,6 +178,18 @@ impl<'a> Driver<'a> {
             }
             group.env.sleep(HEAP_POLL).await;
         }
+    }
+
+    /// A generous estimate of what its partition receives until its next step.
+    fn expected_bytes(&self) -> u64 {
+        let received = self.handled_bytes + self.new_bytes;
+        // Beside a call that pages, others may do the same. Jobs wait for each other instead.
+        let pages = self.context.call.job.is_none() && self.handled_bytes >= 3 * self.new_bytes;
+        let alike = match pages {
+            true => self.context.memory.partition_bytes() as u64 / received.max(1),
+            false => 1,
+        };
+        2 * self.new_bytes * alike.max(1) + received / 8
     }
 
     /// Frees the responses that an action with a heap of its own has handled.

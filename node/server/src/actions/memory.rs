@@ -278,6 +278,11 @@ impl Account {
         }
     }
 
+    /// The bytes that are in use of its share.
+    pub fn partition_bytes(&self) -> usize {
+        self.pool.0.lock().held(&self.holder())
+    }
+
     /// Whether its share has room for `bytes` more.
     pub fn has_room(&self, bytes: usize) -> bool {
         (self.pool.0.lock()).fits(&self.holder(), bytes, self.is_job)
