@@ -345,8 +345,7 @@ impl Workers {
         done: impl FnOnce(Result<T, Box<Problem>>) + Send + 'static,
     ) -> Result<u64, Box<Problem>> {
         let env = &self.0.env;
-        let start = || env.tasks.spawn("workers", self.clone().supervise());
-        self.0.supervisor.call_once(start);
+        self.start_supervisor();
         let mut scope = request.scope;
         let work: Evaluation =
             Box::new(move |isolates, deadline| Box::new(scope.run(|| work(isolates, deadline))));
@@ -372,6 +371,12 @@ impl Workers {
         pool.push(request.class, request.account, job);
         self.reschedule(pool, Some(request.deadline), now);
         Ok(id)
+    }
+
+    /// The first call must come from the async runtime, not from a worker's thread.
+    fn start_supervisor(&self) {
+        let start = || (self.0.env.tasks).spawn("workers", self.clone().supervise());
+        self.0.supervisor.call_once(start);
     }
 
     /// Unlocks the pool, and wakes the supervisor if it must act sooner than planned.

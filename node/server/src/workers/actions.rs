@@ -137,6 +137,8 @@ impl ActionWorkers {
         request: StepRequest,
         work: impl FnOnce(&mut Isolates, Assignment, &Deadline) -> T + Send + 'static,
     ) -> Result<T, Box<Problem>> {
+        // A thread's first step may be dispatched by another thread.
+        self.0.threads.iter().for_each(Workers::start_supervisor);
         let (ticket, threads) = (request.ticket, request.threads);
         let (send, mut result) = oneshot::channel();
         let submit: Submit = Box::new(move |workers, thread| {

@@ -234,3 +234,40 @@ async fn waiting_is_bounded_and_a_panic_costs_only_its_call() {
     drop(release);
     busy.await.unwrap().unwrap();
 }
+
+#[tokio::test]
+async fn an_action_thread_can_get_its_first_step_from_another() {
+    let (workers, env, clock) = workers(1, 1);
+    let threads = ActionWorkers::new(&env, *workers.limits(), 3);
+    let request = |function| StepRequest {
+        ticket: Ticket {
+            account: Account::default(),
+            function,
+            placement: Placement::Anywhere,
+        },
+        threads: 2,
+        heaps_bytes: 0,
+        deadline: late(&env),
+        scope: LogScope::default(),
+    };
+    let ((started, has_started), (release, released)) = (oneshot::channel(), mpsc::channel());
+    let (reached, has_reached) = mpsc::channel();
+    let mut first = Box::pin(threads.run(request(1), move |_, _, _| {
+        started.send(()).unwrap();
+        released.recv().unwrap()
+    }));
+    tokio::select! {
+        _ = &mut first => panic!("the step did not wait"),
+        _ = has_started => {}
+    }
+    let mut second = Box::pin(threads.run(request(1), move |_, _, _| reached.send(()).unwrap()));
+    let mut other = Box::pin(threads.run(request(2), |_, on, _| on.thread));
+    assert!(futures::poll!(&mut second).is_pending());
+    assert!(futures::poll!(&mut other).is_pending());
+    // The runtime is blocked, so the first thread dispatches both waiting steps.
+    clock.skip(Duration::from_secs(1));
+    release.send(()).unwrap();
+    has_reached.recv().unwrap();
+    assert_eq!(other.await.unwrap(), 1);
+    assert!(first.await.is_ok() && second.await.is_ok());
+}
