@@ -39,8 +39,9 @@ export const transfer = mutation(
   },
 );
 
+// `n` only defeats the query cache.
 export const balance = query(
-  { args: { aid: t.int() } },
+  { args: { aid: t.int(), n: t.int() } },
   (db, { aid }) => db.accounts.byAid.range({ aid }).first()?.abalance ?? null,
 );
 

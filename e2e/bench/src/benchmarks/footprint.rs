@@ -182,5 +182,7 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
             .times("the smallest", batches.next()),
         goal("Catch-up time", seconds(CATCH_UP), 3.0)
             .times("a copy of the same size", seconds(COPY_SNAPSHOT)),
+        goal("Catch-up time, dense file", seconds(CATCH_UP), 5.0)
+            .times("a copy of the state file", seconds(COPY_FILE)),
     ]
 }

@@ -219,8 +219,8 @@ impl Teller {
         }
         let found = match &mut self.connection {
             Connection::Flower(http) => {
-                http.send(&BALANCE, None, format!(r#"{{"aid":{aid}}}"#).into())
-                    .await?
+                let args = format!(r#"{{"aid":{aid},"n":{}}}"#, rand::random::<u16>());
+                http.send(&BALANCE, None, args.into()).await?
             }
             Connection::Postgres(session) => {
                 session.execute("balance", &[&aid.to_string()]).await?

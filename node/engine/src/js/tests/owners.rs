@@ -210,3 +210,23 @@ proptest! {
         prop_assert_eq!(meter.heap(), 0);
     }
 }
+
+#[test]
+fn gaps_in_a_loaded_heap_do_not_spread_a_calls_writes() {
+    let written = |gap_every: u32| {
+        let mut world = world(&format!(
+            "import {{ mutation }} from '@flower/sdk';
+             const objects = (length) => Array.from({{ length }}, (_, id) => ({{ id }}));
+             const kept = objects(20000).filter(({{ id }}) => id % {gap_every});
+             export const f = mutation({{}}, () => objects(30).length + Math.sign(kept.length));"
+        ));
+        let loaded = world.isolate.memory_bytes();
+        for caller in [Caller::Service, Caller::Admin] {
+            world.isolate.set_caller(caller);
+            assert_eq!(world.f(), 31);
+        }
+        world.isolate.memory_bytes() - loaded
+    };
+    let (packed, fragmented) = (written(20_000), written(200));
+    assert!(fragmented <= packed + packed / 4, "{packed} {fragmented}");
+}
