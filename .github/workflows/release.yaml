@@ -10,7 +10,7 @@ permissions:
 jobs:
   build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
         with:
@@ -22,11 +22,11 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      - run: rustup toolchain install
+      - run: rustup toolchain install && rustup component add llvm-tools
       - name: Check that the tag names the version
         run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid flower-node | sed 's/.*[#@]//')"
-      - run: cargo e2e dist
-      # The local Kubernetes needs root.
+      # The training runs of the optimization profile and the local Kubernetes need root.
+      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e dist
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e test --require-kubernetes --dist target/dist release-
       - uses: actions/upload-artifact@v4
         with:

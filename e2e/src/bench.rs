@@ -89,6 +89,10 @@ pub async fn execute(options: &Options) -> Result<()> {
 }
 
 async fn prepare(options: &Options) -> Result<Command> {
+    // Published figures describe a release, which has a profile.
+    if options.publish && crate::pgo::optimized().is_empty() {
+        crate::pgo::record().await?;
+    }
     let mut flower = target().join("release/flower");
     let mut command = Command::new(driver());
     command.args(&options.name);
@@ -116,10 +120,7 @@ async fn prepare(options: &Options) -> Result<Command> {
     }
     if options.name.as_deref() != Some("allocator") {
         let mut cargo = release_build(NODE);
-        // Published figures come from the default build.
-        if !options.publish {
-            cargo.args(crate::pgo::optimized());
-        }
+        cargo.args(crate::pgo::optimized());
         show(cargo).await?;
     }
     show(driver_build()).await?;

@@ -39,6 +39,9 @@ pub struct Options {
     /// Package flower, flower-operator and kubectl-flower from this folder instead of building them
     #[arg(long, value_name = "DIR")]
     binaries: Option<PathBuf>,
+    /// Do not record an optimization profile first; one from `cargo e2e pgo` still applies
+    #[arg(long)]
+    no_pgo: bool,
     /// Output format
     #[arg(long, value_enum, default_value = "text")]
     output: Output,
@@ -96,6 +99,10 @@ pub fn chart_name(chart: &str) -> String {
 
 /// Builds a release and lists its files.
 pub async fn execute(paths: &Paths, options: &Options) -> Result<()> {
+    if options.binaries.is_none() && !options.no_pgo {
+        let hint = "cannot record an optimization profile; --no-pgo builds a slower release";
+        crate::pgo::record().await.context(hint)?;
+    }
     let release = build(paths, options.binaries.as_deref()).await?;
     let mut stdout = std::io::stdout();
     match options.output {

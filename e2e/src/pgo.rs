@@ -1,4 +1,4 @@
-//! Profile-guided optimization: an optional local profile, and the command that records it.
+//! Profile-guided optimization: a local profile, which git ignores, and the command that records it.
 
 use std::path::{Path, PathBuf};
 
@@ -13,10 +13,11 @@ use crate::run::{run, show};
 const PROFILE: &str = ".cargo/flower.profdata";
 
 /// The training runs, as arguments of `flower-compare`. Code that they miss is optimized as usual.
-const TRAINING: [&str; 3] = [
-    "table --seconds 1",
-    "garden --groups 2 --concurrency 128 --duration 8 --comparison-duration 3 --comparison-warmup 1",
-    "watches tls --quick",
+const TRAINING: [&str; 4] = [
+    "notes --quick",
+    "table --seconds 1 --protocols http1",
+    "garden --groups 2 --concurrency 128 --duration 5 --comparison-duration 0",
+    "watches tls accounts footprint search --quick",
 ];
 
 /// Cargo arguments that optimize a release build with the profile, if one has been recorded.
@@ -58,6 +59,7 @@ pub async fn record() -> Result<()> {
             .arg(format!("LLVM_PROFILE_FILE={}", files.display()))
             .arg("--flower")
             .arg(folder.join("release/flower"))
+            .stdout(std::io::stderr())
             .current_dir(&folder);
         show(driver).await?;
     }
@@ -71,7 +73,7 @@ pub async fn record() -> Result<()> {
         .await
         .context("llvm-profdata must match the LLVM version that `rustc -vV` prints")?;
     std::fs::copy(merged, root().join(PROFILE))?;
-    println!("wrote {PROFILE}; release builds use it until you delete it");
+    eprintln!("wrote {PROFILE}; release builds use it until you delete it");
     Ok(())
 }
 
