@@ -109,7 +109,7 @@ impl Stored {
         &self,
         space: Space,
         from: Bound<&[u8]>,
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> Result<bool, redb::Error>,
+        visit: &mut impl FnMut(&[u8], &[u8]) -> Result<bool, redb::Error>,
     ) -> Result<(), ViewError> {
         self.read(space, || {
             for entry in self

@@ -696,13 +696,13 @@ fn prototype_tampering_has_no_effect() {
 }
 
 #[test]
-fn an_isolate_is_recycled_after_many_calls() {
+fn many_calls_neither_grow_an_isolate_nor_reload_it() {
     let mut world = function("return 1");
-    for _ in 0..99_999 {
-        world.revision += 1;
+    let mut heaps = Vec::new();
+    for _ in 0..100_001 {
         world.mutate_raw("f", "{}").unwrap();
+        heaps.push(world.isolate.heap_bytes());
     }
+    assert_eq!(heaps[1_000], heaps[100_000]);
     assert!(!world.isolate.must_recycle());
-    world.mutate_raw("f", "{}").unwrap();
-    assert!(world.isolate.must_recycle());
 }
