@@ -1,7 +1,8 @@
 //! The dense format of `state.redb`, which stores runs of adjacent records as delta-encoded blocks.
 //!
-//! It is local to this file: views, log entries, snapshots and checksums are the same in both
-//! formats. A file takes its format when it gets its first record outside the metadata, and keeps it.
+//! It is local to this file: views, log entries and checksums are the same in both formats, and
+//! either accepts the other's snapshots. A file takes its format when it gets its first record
+//! outside the metadata, and keeps it.
 
 mod block;
 mod delta;
