@@ -9,7 +9,7 @@ use crate::limits::GIB;
 const PEAKS_PART: u64 = 16;
 const MAX_THREADS: u32 = 8;
 
-/// What a node's actions may use.
+/// The threads and memory of a node's actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ActionPlan {

@@ -26,7 +26,7 @@ pub(crate) enum Placement {
     Only(usize),
 }
 
-/// What decides a step's turn.
+/// The account, function and placement of a step, which decide its turn.
 #[derive(Clone, Copy)]
 pub(crate) struct Ticket {
     pub account: Account,
