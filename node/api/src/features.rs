@@ -20,7 +20,7 @@ impl FeatureLevel {
     /// values, the retention of a mutation's receipts, actions, text indexes, migrations and
     /// delete rules.
     pub const TENANTS: Self = Self(4);
-    /// Job steps, strict retries and text tokenizer 2.
+    /// Job steps, strict retries, text tokenizer 2, files, expiring rows and mounted endpoints.
     pub const WORKFLOWS: Self = Self(5);
     /// The highest level that this build supports.
     pub const SUPPORTED: Self = Self::WORKFLOWS;
@@ -34,7 +34,7 @@ impl fmt::Display for FeatureLevel {
             Self::PARTITIONS => f.write_str(" (partitions and groups)"),
             Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
             Self::TENANTS => f.write_str(" (tenant operations, actions, search and migrations)"),
-            Self::WORKFLOWS => f.write_str(" (job steps and options, and text tokenizer 2)"),
+            Self::WORKFLOWS => f.write_str(" (job steps, files, expiry, mounts and text tokenizer 2)"),
             _ => Ok(()),
         }
     }

@@ -132,6 +132,7 @@
   /** @param {Unchecked} start */
   function context({ caller: who, partition, variables, job, stored }) {
     return Object.freeze({
+      ...actions.methods,
       [ENV]: Object.freeze(variables),
       caller: typeof who === "string" ? bundle.deepFreeze({ kind: who, id: null, claims: {} }) : user(who),
       partition,
@@ -171,6 +172,8 @@
     outcome ??= bundle.thrown(error);
   }
 
+  actions.ask = ask;
+  actions.methods = {};
   actions.load = (loaded) => {
     bundle = loaded;
   };

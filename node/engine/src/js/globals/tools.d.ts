@@ -76,6 +76,10 @@ export interface Actions {
   requestFrom(message: WireMessage): Request;
   responseToWire(response: unknown): WireMessage;
   // actions.js
+  /** Like `request`, but rejects with a `CallError` or a declared fault. */
+  ask(what: object): Promise<Unchecked>;
+  /** Further methods of `ctx`, from the scripts that follow. */
+  methods: Record<string, Method>;
   load(bundle: Bundle): void;
   deliver(event: string): void;
   effects(): string;
