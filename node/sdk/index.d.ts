@@ -478,6 +478,10 @@ export interface Context {
     name: string,
     options?: { quota?: { storedBytes?: number; callsPerSecond?: number; watches?: number } },
   ): Promise<boolean>;
+  /** Hashes a password with Argon2id and a random salt. */
+  hashPassword(password: string): Promise<string>;
+  /** Whether a password matches an Argon2id hash. It throws if the hash is invalid or too costly. */
+  verifyPassword(password: string, hash: string): Promise<boolean>;
   /** The user whose token a request carries; null unless it is valid and grants this partition. */
   authenticate(request: Request, options?: { anyPartition?: boolean }): Promise<User | null>;
 }

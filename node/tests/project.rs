@@ -108,6 +108,11 @@ fn actions_use_npm_packages_and_web_crypto() {
 }
 
 #[test]
+fn passwords_are_hashed_with_argon2id() {
+    node_test("passwords.mjs");
+}
+
+#[test]
 fn text_search_agrees_with_a_model() {
     node_test("search.mjs");
 }

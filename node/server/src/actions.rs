@@ -8,6 +8,7 @@ mod driver;
 pub(crate) mod fetch;
 mod memory;
 mod own_heaps;
+mod passwords;
 mod requests;
 mod restores;
 mod scheduled;
@@ -90,6 +91,7 @@ pub(crate) struct Actions {
     budget: Budget,
     pool: memory::Pool,
     own_heaps: OwnHeaps,
+    passwords: passwords::Passwords,
     fetcher: fetch::Fetcher,
     bundles: Mutex<VecDeque<Arc<Deployment>>>,
     random: Mutex<StdRng>,
@@ -116,6 +118,7 @@ impl Actions {
                 group.settings.limits.heap_bytes,
                 group.options.app.body_bytes as u64,
             ),
+            passwords: passwords::Passwords::default(),
             fetcher: fetch::Fetcher::new(&group.options.app, group.external.clone()),
             bundles: Mutex::default(),
             random: Mutex::new(group.env.seeds.child("actions").rng()),
@@ -130,8 +133,13 @@ impl Actions {
         actions
     }
 
-    /// The threads and the memory of actions. A node without a plan has that of the default limit.
+    /// The threads and the memory of actions, without what a password hash takes now.
     fn plan(&self) -> ActionPlan {
+        self.full_plan().while_hashing(self.passwords.bytes())
+    }
+
+    /// A node without a memory plan has that of the default limit.
+    fn full_plan(&self) -> ActionPlan {
         let default = || sizing::split(512 * MIB, CachePolicy::default(), Workload::default()).ok();
         let plan = self.node.capacity.plan().or_else(default);
         let plan = plan.expect("the default settings fit the default limit");

@@ -2,7 +2,7 @@
 //! actions need them, so a limit that fits an application without actions also fits one with them.
 
 use super::{MemoryPlan, actions_bytes};
-use crate::limits::GIB;
+use crate::limits::{GIB, MIB};
 
 /// Actions leave the limit divided by this to the kernel and to peaks, before they take more than
 /// their minimum.
@@ -22,9 +22,16 @@ pub struct ActionPlan {
     pub data_bytes: u64,
     /// The heaps of actions that cannot be replayed. One such heap is allowed even if it is larger.
     pub own_heaps_bytes: u64,
+    /// What the limit has beyond all of this.
+    unused_bytes: u64,
 }
 
 impl ActionPlan {
+    /// The memory of a new password hash, which every node has room for.
+    pub const PASSWORD_BYTES: u64 = 7 * MIB;
+    /// The most memory of a stored password hash.
+    pub const MAX_PASSWORD_BYTES: u64 = 64 * MIB;
+
     /// The most threads of a node with this many workers for queries and mutations.
     pub fn max_threads(workers: u32) -> usize {
         workers.saturating_sub(1).clamp(2, MAX_THREADS) as usize
@@ -41,11 +48,35 @@ impl ActionPlan {
             .max(u64::from(spare >= heap_bytes))
             .min(Self::max_threads(workers) as u64 - 1);
         let heaps = (spare - more_threads * heap_bytes).min((limit / 4).min(GIB));
+        let used = plan.planned_bytes() + (1 + more_threads) * heap_bytes + data_bytes + heaps;
         Self {
             threads: 1 + more_threads as usize,
             total_bytes: data_bytes + heaps,
             data_bytes,
             own_heaps_bytes: heaps,
+            unused_bytes: limit.saturating_sub(used),
+        }
+    }
+
+    /// The most memory that hashing a password may take.
+    pub fn password_bytes(&self) -> u64 {
+        (self.unused_bytes + self.own_heaps_bytes)
+            .clamp(Self::PASSWORD_BYTES, Self::MAX_PASSWORD_BYTES)
+    }
+
+    /// The plan while a password hash takes `bytes`: first unused memory, then that of heaps, and
+    /// then up to half of that for data.
+    #[must_use]
+    pub fn while_hashing(self, bytes: u64) -> Self {
+        let lacking = bytes.saturating_sub(self.unused_bytes);
+        let from_heaps = lacking.min(self.own_heaps_bytes);
+        let from_data = (lacking - from_heaps).min(self.data_bytes / 2);
+        Self {
+            threads: self.threads,
+            total_bytes: self.total_bytes - from_heaps - from_data,
+            data_bytes: self.data_bytes - from_data,
+            own_heaps_bytes: self.own_heaps_bytes - from_heaps,
+            unused_bytes: self.unused_bytes.saturating_sub(bytes),
         }
     }
 }
@@ -53,10 +84,7 @@ impl ActionPlan {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        limits::MIB,
-        sizing::{CachePolicy, Profile, Workload},
-    };
+    use crate::sizing::{CachePolicy, Profile, Workload};
 
     #[test]
     fn actions_fit_in_the_headroom_and_get_a_second_thread_where_it_fits() {
@@ -71,6 +99,10 @@ mod tests {
                 assert!(plan.planned_bytes() + bytes <= mib * MIB, "{mib} MiB");
                 assert_eq!(actions.data_bytes, actions_bytes(mib * MIB));
                 assert!(mib < two_threads || actions.threads == 2, "{mib} MiB");
+                let password = actions.password_bytes();
+                let yielded = actions.total_bytes - actions.while_hashing(password).total_bytes;
+                let hashing = plan.planned_bytes() + bytes + password - yielded;
+                assert!(hashing <= mib * MIB, "{mib} MiB");
             }
         }
     }

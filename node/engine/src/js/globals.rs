@@ -33,7 +33,7 @@ const BASE64: u8 = 64;
 /// actions has them.
 const ACTIONS: u8 = 128;
 
-const SCRIPTS: [(u8, &str, &str); 11] = [
+const SCRIPTS: [(u8, &str, &str); 12] = [
     (BINARY, "binary.js", include_str!("globals/binary.js")),
     (PROXY, "proxy.js", include_str!("globals/proxy.js")),
     (URL, "url.js", include_str!("globals/url.js")),
@@ -45,6 +45,11 @@ const SCRIPTS: [(u8, &str, &str); 11] = [
     (ACTIONS, "fetch.js", include_str!("globals/fetch.js")),
     (ACTIONS, "subtle.js", include_str!("globals/subtle.js")),
     (ACTIONS, "actions.js", include_str!("globals/actions.js")),
+    (
+        ACTIONS,
+        "passwords.js",
+        include_str!("globals/passwords.js"),
+    ),
 ];
 
 /// The groups that a word of the bundle requires.

@@ -48,6 +48,7 @@ enum Request {
     Mutation(calls::Call),
     Fetch(fetch::Request),
     Crypto(crypto::Operation),
+    Password(super::passwords::Operation),
     CreatePartition { name: String, quota: Quota },
     Authenticate { header: String, any_partition: bool },
     EnableSteps,
@@ -217,6 +218,10 @@ impl Context {
                     Err(problem) => Err(exception(&problem)),
                 });
             }
+            Request::Password(operation) => {
+                let _turn = self.calls.acquire().await;
+                super::passwords::perform(&self, operation).await
+            }
             Request::CreatePartition { name, quota } => {
                 self.create(name, quota).await.map(Value::from)
             }
@@ -343,6 +348,7 @@ impl Pending {
             Request::Query(call) => Some(format!("query {}", call.name)),
             Request::Fetch(_) => Some("a fetch".to_owned()),
             Request::Crypto(_) => Some("a crypto operation".to_owned()),
+            Request::Password(_) => Some("a password hash".to_owned()),
             Request::Authenticate { .. } => Some("authenticate".to_owned()),
             Request::SaveStep { name, .. } => Some(format!("the commit of step '{name}'")),
             Request::EnableSteps | Request::RejectStep { .. } => Some("a step".to_owned()),

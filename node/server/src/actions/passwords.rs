@@ -1,0 +1,185 @@
+//! Hashes and verifies passwords with Argon2id, one at a time, on a thread that runs nothing else.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use argon2::{
+    ARGON2ID_IDENT, Argon2, Params, PasswordHash, PasswordHasher, PasswordVerifier,
+    password_hash::Error,
+};
+use flower_api::{
+    limits::KIB,
+    sizing::ActionPlan,
+    wire::{Problem, code},
+};
+use flower_engine::partition::Partition;
+use parking_lot::Mutex;
+use rand::Rng;
+use serde::Deserialize;
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use super::{budget::overloaded, requests::Context, stopping};
+use crate::env::LaneId;
+
+/// Its number is above those of the threads that run JavaScript.
+const THREAD: LaneId = LaneId::Worker(200);
+/// Operations that run or wait. A named partition leaves half of the places to the others.
+const MAX_QUEUE: usize = 128;
+/// With [`ActionPlan::PASSWORD_BYTES`] of memory, this is the smallest of OWASP's equivalent choices.
+const PASSES: u32 = 5;
+/// The limit on a stored hash's memory in KiB times its passes: about seven new hashes.
+const MAX_WORK: u64 = 4 * 64 * 1_024;
+const MAX_LANES: u32 = 16;
+const MIN_OUTPUT_BYTES: usize = 16;
+
+/// A request of `ctx.hashPassword`, or with `hash`, of `ctx.verifyPassword`.
+#[derive(Deserialize)]
+pub(super) struct Operation {
+    #[serde(rename = "data")]
+    password: String,
+    hash: Option<String>,
+}
+
+/// The queue of a node's password thread.
+pub(super) struct Passwords {
+    state: Arc<Mutex<State>>,
+    /// Operations wait here, not in the thread's own queue, so that a cancelled one is never run.
+    turn: Arc<Semaphore>,
+}
+
+#[derive(Default)]
+struct State {
+    /// The operations of each partition that has any.
+    queued: BTreeMap<Partition, usize>,
+    /// The memory of the running operation.
+    bytes: u64,
+}
+
+/// A place in the queue.
+struct Place {
+    state: Arc<Mutex<State>>,
+    partition: Partition,
+}
+
+impl Default for Passwords {
+    fn default() -> Self {
+        Self {
+            state: Arc::default(),
+            turn: Arc::new(Semaphore::new(1)),
+        }
+    }
+}
+
+impl Passwords {
+    /// The memory that hashing takes now.
+    pub fn bytes(&self) -> u64 {
+        self.state.lock().bytes
+    }
+
+    fn enqueue(&self, partition: &Partition) -> Result<Place, Box<Problem>> {
+        let mut state = self.state.lock();
+        let own = state.queued.get(partition).copied().unwrap_or(0);
+        let total: usize = state.queued.values().sum();
+        if total >= MAX_QUEUE || own >= MAX_QUEUE / 2 && !partition.is_root() {
+            let detail = format!("{total} passwords are waiting to be hashed; retry shortly");
+            return Err(Box::new(overloaded(detail)));
+        }
+        state.queued.insert(partition.clone(), own + 1);
+        Ok(Place {
+            state: self.state.clone(),
+            partition: partition.clone(),
+        })
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        let queued = &mut self.state.lock().queued;
+        if let Some(own) = queued.remove(&self.partition).filter(|own| *own > 1) {
+            queued.insert(self.partition.clone(), own - 1);
+        }
+    }
+}
+
+/// Returns the new hash, or whether the password matches.
+pub(super) async fn perform(
+    context: &Context,
+    Operation { password, hash }: Operation,
+) -> Result<Value, Box<Problem>> {
+    let (actions, partition) = (&context.actions, &context.call.partition);
+    let (passwords, group) = (&actions.passwords, &actions.node.group);
+    let stored = hash.map(|hash| parse(&hash, actions.full_plan().password_bytes()));
+    let stored = stored.transpose().map_err(invalid_hash)?;
+    let bytes = stored.as_ref().map(|(_, bytes)| *bytes);
+    let salt: [u8; 16] = actions.random.lock().random();
+    let place = passwords.enqueue(partition)?;
+    let turn = passwords.turn.clone().acquire_owned().await;
+    let clock = group.env.clock.clone();
+    let work = move || {
+        let _turn = turn;
+        let begun = clock.mono();
+        place.state.lock().bytes = bytes.unwrap_or(ActionPlan::PASSWORD_BYTES);
+        let result = match &stored {
+            Some((hash, _)) => verify(&password, hash).map(Value::from),
+            None => new_hash(&password, &salt).map(Value::from),
+        };
+        place.state.lock().bytes = 0;
+        drop(place);
+        (result, clock.mono() - begun)
+    };
+    let (result, time) = (group.env.run_on(THREAD, work).await).map_err(|_| stopping())?;
+    group.workers.meters().charge(partition.name(), time);
+    result.map_err(|why| {
+        let detail = format!("cannot hash the password: {why}");
+        Box::new(Problem::new(500, code::INTERNAL, "Internal error", detail))
+    })
+}
+
+fn new_hash(password: &str, salt: &[u8]) -> Result<String, Error> {
+    let params = Params::new((ActionPlan::PASSWORD_BYTES / KIB) as u32, PASSES, 1, None)?;
+    let hash = Argon2::from(params).hash_password_with_salt(password.as_bytes(), salt)?;
+    Ok(hash.to_string())
+}
+
+fn verify(password: &str, hash: &PasswordHash) -> Result<bool, Error> {
+    match Argon2::default().verify_password(password.as_bytes(), hash) {
+        Ok(()) => Ok(true),
+        Err(Error::PasswordInvalid) => Ok(false),
+        Err(other) => Err(other),
+    }
+}
+
+/// Parses a PHC string, and returns it with the memory that it needs. An error never quotes the
+/// text, which may be a password that was passed in its place.
+fn parse(text: &str, max_bytes: u64) -> Result<(PasswordHash, u64), String> {
+    let malformed = || "it must have the form $argon2id$v=19$m=…,t=…,p=…$SALT$HASH".to_owned();
+    let hash = PasswordHash::new(text).map_err(|_| malformed())?;
+    let params = Params::try_from(&hash).map_err(|_| malformed())?;
+    // The library would fill in defaults, and report a mismatch for every password.
+    let has_params = hash.params.iter().count() == 3
+        && ["m", "t", "p"].map(|name| hash.params.get(name).is_some()) == [true; 3];
+    let has_output = params.output_len() >= Some(MIN_OUTPUT_BYTES);
+    if hash.algorithm != ARGON2ID_IDENT || hash.version != Some(19) || !has_params || !has_output {
+        return Err(malformed());
+    }
+    let (kib, passes) = (u64::from(params.m_cost()), u64::from(params.t_cost()));
+    if kib * passes > MAX_WORK || params.p_cost() > MAX_LANES {
+        return Err(format!(
+            "m times t may be at most {MAX_WORK}, and p at most {MAX_LANES}"
+        ));
+    }
+    if kib * KIB > max_bytes {
+        return Err(format!(
+            "it needs {kib} KiB of memory, and this node allows {} KiB; a higher memory limit \
+             allows up to {} KiB",
+            max_bytes / KIB,
+            ActionPlan::MAX_PASSWORD_BYTES / KIB
+        ));
+    }
+    Ok((hash, kib * KIB))
+}
+
+fn invalid_hash(why: String) -> Box<Problem> {
+    let detail = format!("cannot verify a password against this hash: {why}");
+    Box::new(Problem::new(400, "invalid-hash", "Invalid hash", detail))
+}
