@@ -148,7 +148,7 @@ fn settings(
 }
 
 /// The settings that the environment can override.
-fn defaults(host: &Host, app: &Path) -> [(&'static str, String); 8] {
+fn defaults(host: &Host, app: &Path) -> [(&'static str, String); 9] {
     let cgroup = Cgroup::find(host);
     let limit = memory_limit(host, cgroup.as_ref()).map_or(MEMORY_BYTES, |(limit, _)| limit);
     [
@@ -157,6 +157,7 @@ fn defaults(host: &Host, app: &Path) -> [(&'static str, String); 8] {
         ("log", FILTER.to_owned()),
         ("cors-origins", ORIGINS.to_owned()),
         ("error-details", "on".to_owned()),
+        ("dev-secrets", "on".to_owned()),
         ("stop-grace-ms", "0".to_owned()),
         ("egress-allow", "127.0.0.0/8,::1".to_owned()),
         ("app-env", env_file(app).display().to_string()),

@@ -43,6 +43,7 @@ pub struct AppOptions {
     /// For tests of an application: the server that receives every `fetch` in place of its target.
     pub fetch_mock: Option<Url>,
     pub(crate) variables: Option<PathBuf>,
+    pub(crate) dev_secrets: bool,
     pub(crate) egress: egress::Policy,
     pub(crate) egress_ca: Option<PathBuf>,
     pub(crate) actions: usize,
@@ -61,6 +62,8 @@ impl AppOptions {
         Self {
             fetch_mock: None,
             variables: read.text("app-env").map(PathBuf::from),
+            dev_secrets: read.one_of("dev-secrets", &["off", "on"]) == "on"
+                && read.text("auth-dir").is_none(),
             egress: egress.unwrap_or_default(),
             egress_ca: read.text("egress-ca-file").map(PathBuf::from),
             actions: read.number("limit-actions", 2..=100_000) as usize,

@@ -578,6 +578,13 @@ pub const SETTINGS: &[Setting] = &[
          file. Each action reads the current values",
     ),
     setting(
+        "dev-secrets",
+        "on|off",
+        "off",
+        "Give the secrets of @flower/auth publicly known defaults, as flower dev does. Ignored \
+         with FLOWER_AUTH_DIR",
+    ),
+    setting(
         "egress-allow",
         "LIST",
         "",

@@ -7,7 +7,7 @@ use flower_api::{actions::MISSING_VARIABLE, manifest::Manifest};
 use flower_engine::js::action::{Failed, MAX_VALUE_BYTES};
 
 use super::Group;
-use crate::{env::LaneId, host::Host};
+use crate::{env::LaneId, host::Host, users::dev};
 
 /// How long reading the values may take.
 const READ_LIMIT: Duration = Duration::from_secs(10);
@@ -103,7 +103,10 @@ impl Group {
                 }
                 // An empty value is a placeholder, and would make a dangerous key.
                 Ok(value) if value.trim().is_empty() => {
-                    variables.missing.extend((!optional).then(|| name.clone()));
+                    match dev::default_secret(name).filter(|_| self.options.app.dev_secrets) {
+                        Some(value) => drop(variables.values.insert(name.clone(), value)),
+                        None => variables.missing.extend((!optional).then(|| name.clone())),
+                    }
                 }
                 Ok(value) => drop(variables.values.insert(name.clone(), value)),
                 Err(why) => drop(variables.unreadable.insert(name.clone(), why)),

@@ -41,16 +41,28 @@ pub fn issue(mut claims: Map<String, Value>, now_ms: u64) -> Result<String, Stri
     Ok(token)
 }
 
+/// The default of a secret of `@flower/auth`. With this key, the package issues test tokens.
+pub(crate) fn default_secret(name: &str) -> Option<String> {
+    match name {
+        "BETTER_AUTH_SECRET" => Some("publicly known secret for logins under flower dev".into()),
+        "BETTER_AUTH_SIGNING_KEY" => Some(jwk()),
+        _ => None,
+    }
+}
+
+fn jwk() -> String {
+    json!({ "kty": "oct", "kid": NAME, "k": BASE64.encode(SECRET) }).to_string()
+}
+
 pub(crate) fn is_test_token(token: &[u8]) -> bool {
     token.starts_with(BASE64.encode(HEADER).as_bytes())
 }
 
 pub(super) fn verifier(rules: ClaimRules) -> Verifier {
-    let jwk = json!({ "kty": "oct", "k": BASE64.encode(SECRET) }).to_string();
     Verifier::new(
         NAME,
         NAME,
         rules.with_standard_audience(),
-        keys::parse(&jwk, false).unwrap_or_default(),
+        keys::parse(&jwk(), false).unwrap_or_default(),
     )
 }
