@@ -1,7 +1,7 @@
 //! Finds uses of Node.js and browser globals that the runtime lacks. Libraries are included,
 //! because one that catches the `ReferenceError` returns a wrong result silently.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{is, source::Source};
 use crate::js::tokens::{Token, tokens};
@@ -39,16 +39,21 @@ fn remedy(global: &str) -> Option<&'static str> {
 }
 
 /// A warning for each global and file, unless the file declares the name or tests it with
-/// `typeof`. `exists` says whether the loaded bundle has defined a global.
+/// `typeof`. A file that names `Deno` is taken to detect its runtime before it uses `process`.
+/// `exists` says whether the loaded bundle has defined a global.
 pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<String> {
     let tokens = tokens(source.text);
     let (mut lines, mut end, mut file) = (source.lines(), 0, None);
     let mut mentions = BTreeMap::<_, Vec<usize>>::new();
+    let mut detect_runtime = BTreeSet::new();
     for (n, token) in tokens.iter().enumerate() {
         while end <= token.at
             && let Some((line, of)) = lines.next()
         {
             (end, file) = (end + line.len(), of);
+        }
+        if token.text == "Deno" {
+            detect_runtime.extend(file);
         }
         if let (Some(file), Some(remedy)) = (file, remedy(token.text))
             && before(&tokens, n) != "."
@@ -59,6 +64,7 @@ pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<St
                 .push(n);
         }
     }
+    mentions.retain(|(file, name, _), _| *name != "process" || !detect_runtime.contains(file));
     mentions.retain(|(_, name, _), all| {
         !exists(name) && !all.iter().any(|n| is_bound_or_tested(&tokens, *n))
     });
@@ -113,6 +119,7 @@ mod tests {
         }
         for code in [
             "typeof process === 'object' && process.env",
+            "isDeno ? Deno.version : process.version",
             "rows.map((document) => document.id)",
             "function process(x) {} process(1)",
             "class A { fetch(x = f()) {} } a.fetch(1)",
