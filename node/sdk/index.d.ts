@@ -138,7 +138,15 @@ export function table<
   const Name extends string,
   F extends Fields,
   const Indexes extends Record<string, Index<F>> = {},
->(name: Name, fields: F, options?: { indexes?: Indexes }): Table<Name, F, Indexes>;
+>(
+  name: Name,
+  fields: F,
+  options?: {
+    indexes?: Indexes;
+    /** A time field. A row is deleted soon after that time, and can be read until then. */
+    expires?: { [K in keyof F & string]: NonNullable<ValueOf<F[K]>> extends number ? K : never }[keyof F & string];
+  },
+): Table<Name, F, Indexes>;
 
 /** A row, including its id. Rows are frozen. */
 export type Row<F extends Fields = any, Name extends string = string> = Readonly<ObjectOf<F>> & {

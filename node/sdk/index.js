@@ -3,7 +3,7 @@
 
 import { actionDeclarations } from "./actions.js";
 import { jobDeclarations, LEASE } from "./jobs.js";
-import { fieldRules, textIndex } from "./schema.js";
+import { expiryField, fieldRules, textIndex } from "./schema.js";
 
 const KIND = Symbol.for("flower.kind");
 const declaredTables = [];
@@ -220,7 +220,7 @@ function refuseUnknown(object, known, where) {
 export function table(name, fields, options = {}) {
   if (typeof name !== "string") throw new TypeError("table(name, fields): the first argument must be the name");
   if (sealed) throw new TypeError(`table ${name}: tables must be declared at the top level of the module`);
-  refuseUnknown(options, ["indexes"], `table ${name}`);
+  refuseUnknown(options, ["indexes", "expires"], `table ${name}`);
   checkArity(`table("${name}", fields, options)`, [...arguments], 3);
   checkPlain(options, `the options of table ${name}`);
   checkPlain(options.indexes, `the indexes of table ${name}`);
@@ -230,6 +230,7 @@ export function table(name, fields, options = {}) {
     name,
     fields: specs,
     indexes: indexesOf(name, options.indexes),
+    expires: expiryField(name, options),
     ...fieldRules(name, specs, problems),
   });
   // Rewriting a row stores it under the new name.

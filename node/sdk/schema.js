@@ -1,4 +1,4 @@
-// The parts of a table's declaration that go beyond types: text indexes, onDelete rules and
+// The parts of a table's declaration that go beyond types: text indexes, expiry, onDelete rules and
 // former field names. The public types are in index.d.ts.
 
 /**
@@ -32,6 +32,16 @@ export function textIndex({ search, on = [], tokenizer }, where) {
   }
   if (tokenizer !== undefined && tokenizer !== 2) throw new TypeError(`${where}: tokenizer must be 2, or be left out`);
   return { on: [...on], search: { fields, version: tokenizer ?? 1 } };
+}
+
+/**
+ * The field at which a table's rows expire, if any. The node checks its type.
+ * @param {string} table
+ * @param {{ expires?: unknown }} options
+ */
+export function expiryField(table, { expires }) {
+  if (expires === undefined || typeof expires === "string") return expires;
+  throw new TypeError(`table ${table}: expires must be the name of a time field, as in { expires: "expiresAt" }`);
 }
 
 /**

@@ -50,6 +50,7 @@ impl Manifest {
         let mut actions = self.actions.values();
         if actions.any(|action| action.strict_retries || action.concurrency.is_some())
             || searches.any(|search| search.version > 1)
+            || self.tables.values().any(|table| table.expires.is_some())
         {
             return FeatureLevel::WORKFLOWS;
         }
@@ -106,6 +107,9 @@ pub struct Table {
     /// By field, the former name under which older rows store it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub renamed: BTreeMap<String, String>,
+    /// The field with the time at which a row is deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires: Option<String>,
 }
 
 /// The effect of deleting a row on the rows that refer to it.

@@ -8,6 +8,7 @@ mod admin;
 pub(crate) mod counts;
 mod cron;
 mod declarations;
+pub mod expiry;
 mod methods;
 pub mod migration;
 mod queue;
@@ -81,9 +82,10 @@ pub fn execute(
         Command::Fail(due, error) if migration::name_of(due).is_some() => {
             migration::fail(&mut tx, due, error)
         }
-        Command::Fail(due, error) => {
-            Store::open(&mut tx, &due.name).and_then(|mut store| store.fail(due, error))
-        }
+        Command::Fail(due, error) => match expiry::table_of(&due.name) {
+            Some(table) => expiry::fail(&mut tx, table, due, error),
+            None => Store::open(&mut tx, &due.name).and_then(|mut store| store.fail(due, error)),
+        },
         Command::Cancel(selection) => admin::cancel(&mut tx, selection),
         Command::Retry(selection) => admin::retry(&mut tx, selection),
     };

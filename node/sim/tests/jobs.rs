@@ -1,6 +1,7 @@
 //! Timers and leases under power cuts, partitions and clock steps, which begin while the feature
 //! level is being raised. `JOB_SEEDS=N` runs more seeds, from `JOB_FIRST_SEED`.
 
+mod expiry;
 mod tenants;
 
 use std::{cell::Cell, rc::Rc, time::Duration};

@@ -119,8 +119,8 @@ impl TestClock {
     }
 }
 
-/// The earliest due time of any timer, schedule or scheduled action in any partition; `u64::MAX` if
-/// there is none. A running action counts as due.
+/// The earliest due time of any timer, schedule, expiry or scheduled action in any partition;
+/// `u64::MAX` if there is none. A running action counts as due.
 fn next_due(view: &Arc<dyn View>, declarations: &mut Declarations) -> Result<u64, ViewError> {
     let mut named = List::Tenancies.page::<Tenancy>(&**view, "", usize::MAX)?;
     named.retain(|(_, tenancy)| tenancy.state.serves());
@@ -134,6 +134,10 @@ fn next_due(view: &Arc<dyn View>, declarations: &mut Declarations) -> Result<u64
         let Some(deployment) = declarations.get(&*view)? else {
             continue;
         };
+        for table in jobs::expiry::tables(&deployment.manifest) {
+            let due = jobs::expiry::next(&*view, deployment, table)?;
+            next = due.map_or(next, |due| next.min(due.at));
+        }
         for (name, job) in &deployment.manifest.jobs {
             let is_action = deployment.manifest.actions.contains_key(name);
             if is_action && is_running(&view, deployment, name)? {

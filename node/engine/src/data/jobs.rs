@@ -8,6 +8,9 @@ use super::key::meta;
 /// The number of records that a table's job count is split into.
 pub(crate) const COUNT_SHARDS: u64 = 16;
 
+/// The hidden index on the time field of a table whose rows expire.
+pub(crate) const EXPIRY_INDEX: &str = "__expires";
+
 /// The field of a job's row that maps the names of its steps to the JSON text of their results.
 /// No manifest declares it, so that a bundle from an earlier release has the same tables.
 pub(crate) const STEPS: &str = "steps";
@@ -52,6 +55,11 @@ pub(crate) fn label(table: &str) -> String {
 /// The key of the next run of a cron schedule.
 pub(crate) fn cron_key(name: &str) -> Vec<u8> {
     [meta::CRON, name.as_bytes()].concat()
+}
+
+/// The key of the record of a table's expired rows that could not be deleted.
+pub(crate) fn expiry_key(table: &str) -> Vec<u8> {
+    [meta::EXPIRY, table.as_bytes()].concat()
 }
 
 /// The key of the shard of a table's job count that a revision writes.

@@ -112,6 +112,8 @@ pub mod meta {
     pub const JOB_COUNTS: &[u8] = b"jobs\0";
     /// Prefix of the next run of a cron schedule, followed by its name.
     pub const CRON: &[u8] = b"cron\0";
+    /// Prefix of the JSON record of expired rows that could not be deleted, followed by the table.
+    pub const EXPIRY: &[u8] = b"expiry\0";
     /// Prefix of the JSON progress of a migration, followed by its name.
     pub const MIGRATION: &[u8] = b"migration\0";
     /// JSON of the cluster's migrations, in the order of their deployments. It belongs to the group.

@@ -196,6 +196,13 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
             }
         }
     }
+    if old.expires != new.expires {
+        let what = match &new.expires {
+            Some(field) => format!("deletes its rows once '{field}' has passed"),
+            None => "no longer deletes expired rows".into(),
+        };
+        add(true, what);
+    }
     if old.on_delete != new.on_delete {
         add(true, "changes its onDelete rules".into());
     }

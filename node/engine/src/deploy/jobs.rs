@@ -8,7 +8,7 @@ use flower_api::{
 
 use crate::{
     PatchBuilder, Space,
-    data::jobs::{COUNT_SHARDS, count_key, cron_key, table_name},
+    data::jobs::{COUNT_SHARDS, count_key, cron_key, expiry_key, table_name},
 };
 
 /// Describes the changes that a comparison of tables does not show.
@@ -35,8 +35,15 @@ pub(super) fn changes(old: &Manifest, new: &Manifest) -> Vec<String> {
     out
 }
 
-/// Deletes the counters of removed declarations and the next run of changed schedules.
+/// Deletes the counters of removed declarations, the next run of changed schedules, and the
+/// failures of an expiry that has changed.
 pub(super) fn retire(patch: &mut PatchBuilder, old: &Manifest, new: &Manifest) {
+    for (name, before) in &old.tables {
+        let after = new.tables.get(name).and_then(|table| table.expires.as_ref());
+        if before.expires.is_some() && before.expires.as_ref() != after {
+            patch.delete(Space::Meta, expiry_key(name));
+        }
+    }
     for (name, before) in &old.jobs {
         let same = |after: &Declaration| {
             (after.kind, &after.schedule, &after.time_zone)

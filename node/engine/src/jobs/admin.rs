@@ -8,7 +8,7 @@ use flower_api::{
 };
 use serde_json::json;
 
-use super::{Store, counts, cron, rejected, schema::BY_DUE, transaction, upcoming};
+use super::{Store, counts, cron, expiry, rejected, schema::BY_DUE, transaction, upcoming};
 use crate::{
     CallError, Deployment, Space, Stamp, View, ViewError,
     data::{
@@ -49,7 +49,9 @@ pub fn summaries(
             overdue_ms: next_due_at.map_or(0, |at| now_ms.saturating_sub(at)),
         })
     });
-    all.collect()
+    let tables = expiry::tables(&deployment.manifest);
+    all.chain(tables.map(|table| expiry::summary(view, deployment, table, now_ms)))
+        .collect()
 }
 
 /// A page of the selected jobs.
@@ -67,11 +69,18 @@ pub fn list(
         seed: 0,
     };
     let mut tx = transaction(view, deployment, stamp);
-    let page = Store::open(&mut tx, &selection.name).and_then(|mut store| store.select(selection));
+    let page = match expiry::table_of(&selection.name) {
+        Some(table) => expiry::list(&mut tx, table, selection),
+        None => Store::open(&mut tx, &selection.name).and_then(|mut store| store.select(selection)),
+    };
     page.map_err(rejected)
 }
 
 pub(super) fn cancel(tx: &mut Transaction, selection: &Selection) -> Result<Changed, DbError> {
+    if expiry::table_of(&selection.name).is_some() {
+        let why = "the expiry of rows cannot be cancelled; change their time, or the application";
+        return Err(DbError::Wrong(why.into()));
+    }
     let mut store = Store::open(tx, &selection.name)?;
     if store.is_cron() {
         let why = "a cron schedule cannot be cancelled; remove it from the application";
@@ -86,6 +95,9 @@ pub(super) fn cancel(tx: &mut Transaction, selection: &Selection) -> Result<Chan
 }
 
 pub(super) fn retry(tx: &mut Transaction, selection: &Selection) -> Result<Changed, DbError> {
+    if let Some(table) = expiry::table_of(&selection.name) {
+        return expiry::retry(tx, table, selection);
+    }
     let mut store = Store::open(tx, &selection.name)?;
     let Page { jobs, next } = store.select(selection)?;
     let due_at = Some(store.now);

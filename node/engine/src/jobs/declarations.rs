@@ -20,7 +20,7 @@ pub struct Declarations {
 }
 
 impl Declarations {
-    /// The active deployment of a partition, if it declares jobs or migrations.
+    /// The active deployment of a partition, if it declares jobs, migrations or expiring rows.
     ///
     /// # Errors
     /// If the state cannot be read.
@@ -33,8 +33,10 @@ impl Declarations {
             if self.loaded.len() >= MAX_BUNDLES {
                 self.loaded.clear();
             }
-            let full = deploy::load(view, &key.0)?
-                .filter(|d| !(d.manifest.jobs.is_empty() && d.manifest.migrations.is_empty()));
+            let full = deploy::load(view, &key.0)?.filter(|d| {
+                !(d.manifest.jobs.is_empty() && d.manifest.migrations.is_empty())
+                    || super::expiry::tables(&d.manifest).next().is_some()
+            });
             let light = full.map(|full| Deployment {
                 source: "".into(),
                 ..Arc::unwrap_or_clone(full)

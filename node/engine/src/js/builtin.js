@@ -1,4 +1,4 @@
-// Returns the handlers of the built-in functions, which builtin.rs declares, and of migrations.
+// Returns the handlers of the built-in functions, which builtin.rs declares, of migrations and of expiry.
 /** @import { Writer } from "@flower/sdk" */
 /** @typedef {Record<string, Writer<Record<string, unknown>>>} Database */
 /** @typedef {{ op: string, id: string, row: Record<string, unknown>, remove?: string[] }} Write */
@@ -94,7 +94,25 @@
       return { rows: rows.length, last: rows.at(-1)?.id };
     };
 
+  /**
+   * Deletes expired rows. Returns, for each, the error of a `restrict` rule that kept it, or null.
+   * @param {Database} tx
+   * @param {{ table: string, ids: string[] }} args
+   */
+  function expire(tx, { table, ids }) {
+    return ids.map((id) => {
+      try {
+        tx[table].delete(id);
+        return null;
+      } catch (error) {
+        if (Object(error).name !== "RestrictError") throw error;
+        return Object(error).message;
+      }
+    });
+  }
+
   return {
+    "__expiry.batch": expire,
     ...Object.fromEntries(migrations.map((migration) => [`__migration.${migration.name}`, batch(migration)])),
     /** @type {(tx: Record<symbol, (...args: unknown[]) => unknown>, args: Record<string, unknown>) => unknown} */
     "__actions.job": (tx, { name, method, value, options }) => {

@@ -1,4 +1,4 @@
-//! Validates text indexes, `onDelete` rules, renamed fields and migrations.
+//! Validates text indexes, `onDelete` rules, expiry, renamed fields and migrations.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,7 @@ use flower_api::{
 };
 
 use super::{cut, is_name, items_of};
-use crate::{data::text::Tokenizer, txn::references};
+use crate::{data::{jobs::EXPIRY_INDEX, text::Tokenizer}, txn::references};
 
 /// `at` names the index.
 pub(super) fn check_search(at: &str, index: &Index, table: &Table, problems: &mut Vec<String>) {
@@ -42,6 +42,14 @@ pub(super) fn check_search(at: &str, index: &Index, table: &Table, problems: &mu
 }
 
 pub(super) fn check_fields(name: &str, table: &Table, problems: &mut Vec<String>) {
+    if let Some(field) = &table.expires
+        && table.field(field).map(FieldType::required) != Some(&FieldType::Time)
+    {
+        problems.push(format!(
+            "the rows of {name} cannot expire at '{}': expires must name a field of type t.time()",
+            cut(field)
+        ));
+    }
     for (field, rule) in &table.on_delete {
         let ty = table.field(field);
         if ty
@@ -71,9 +79,17 @@ pub(super) fn check_fields(name: &str, table: &Table, problems: &mut Vec<String>
     }
 }
 
-/// Adds an index for each field with an `onDelete` rule, unless one starts with that field.
+/// Adds an index for the expiry, and one for each field with an `onDelete` rule, unless one starts
+/// with that field.
 pub(super) fn add_indexes(manifest: &mut Manifest) {
     for table in manifest.tables.values_mut() {
+        if let Some(field) = table.expires.clone() {
+            let index = Index {
+                on: vec![field],
+                ..Index::default()
+            };
+            table.indexes.insert(EXPIRY_INDEX.into(), index);
+        }
         for field in Vec::from_iter(table.on_delete.keys().cloned()) {
             if references::index_on(table, &field).is_none() {
                 let name = format!("__onDelete_{field}");

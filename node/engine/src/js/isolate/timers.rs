@@ -1,4 +1,4 @@
-//! Runs the handlers of timers, cron schedules and migrations.
+//! Runs the handlers of timers, cron schedules, migrations and expiry.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::Isolate;
 use crate::{
     CallError, Deadline, PatchBuilder, Stamp, View,
     jobs::{
-        Due, Executed, Store,
+        Due, Executed, Store, expiry,
         migration::{self, Batch, Visited},
         rejected,
     },
@@ -49,6 +49,9 @@ impl Isolate {
             let changed = batch.finish(&mut tx, visited).map_err(rejected)?;
             return Ok(Executed::new(tx, changed));
         }
+        if let Some(table) = expiry::table_of(&due.name) {
+            return self.expire(tx, table, deadline);
+        }
         // A deployment may have removed the declaration since the timer was found.
         let taken = Store::open(&mut tx, &due.name).map_or(Ok(None), |mut store| store.take(due));
         let Some(args) = taken.map_err(rejected)? else {
@@ -62,6 +65,22 @@ impl Isolate {
                 next: None,
             },
         ))
+    }
+
+    /// Deletes a batch of expired rows. It runs as JavaScript, because derived values may change.
+    fn expire(
+        &mut self,
+        mut tx: Transaction,
+        table: &str,
+        deadline: &Deadline,
+    ) -> Result<Executed, CallError> {
+        let Some(batch) = expiry::Batch::open(&mut tx, table).map_err(rejected)? else {
+            return Ok(Executed::new(tx, Changed::default()));
+        };
+        let (mut tx, result) = self.run_handler(tx, expiry::HANDLER, &batch.arguments(), deadline)?;
+        let errors = serde_json::from_str(&result).map_err(|why| failed(&why.to_string()))?;
+        let changed = batch.finish(&mut tx, errors).map_err(rejected)?;
+        Ok(Executed::new(tx, changed))
     }
 
     /// Evaluates a migration for the row after `after`, and returns its writes.

@@ -32,6 +32,7 @@ pub fn overdue_jobs(
         for summary in jobs::summaries(view, &deployment, now_ms)? {
             let Summary { name, pending, .. } = summary;
             let kind = match summary.declaration.kind {
+                Kind::Timer if jobs::expiry::table_of(&name).is_some() => continue,
                 Kind::Timer => "timer",
                 Kind::Cron => "cron",
                 Kind::Queue if deployment.manifest.actions.contains_key(&name) => "action",

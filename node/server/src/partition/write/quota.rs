@@ -8,7 +8,7 @@ use std::{slice, sync::Arc};
 use flower_api::{partitions::code, wire::Problem};
 use flower_engine::{
     Patch, View, ViewError,
-    jobs::migration,
+    jobs::{expiry, migration},
     partition::{Partition, quota},
     sequencer::{Command, Prepared},
 };
@@ -28,7 +28,7 @@ pub(super) struct StorageCheck {
 
 impl StorageCheck {
     /// `None` if no quota applies to `work`. Backfills, migrations and moves are exempt, so that
-    /// one tenant cannot hold up the cluster's administration.
+    /// one tenant cannot hold up the cluster's administration, and so is expiry.
     pub fn of(
         work: &Command,
         applied: &Arc<StateView>,
@@ -37,7 +37,7 @@ impl StorageCheck {
     ) -> Option<Self> {
         let limited = match work.inner() {
             Command::Mutate(_) | Command::Import(_) => true,
-            Command::Fire(due) => migration::name_of(due).is_none(),
+            Command::Fire(due) => migration::name_of(due).or(expiry::table_of(&due.name)).is_none(),
             _ => false,
         };
         (limited && work.partition() != Partition::ROOT.name()).then(|| Self {

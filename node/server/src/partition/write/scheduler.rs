@@ -1,4 +1,5 @@
-//! Submits due timers, cron runs and batches of migrations to the sequencer while this node leads.
+//! Submits due timers, cron runs, and batches of migrations and expired rows to the sequencer while
+//! this node leads.
 //!
 //! Timers live in the state; memory holds the runs in progress and one due time per partition. If
 //! the application declares no timers, this task sleeps until the next deployment or election.
@@ -10,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 use flower_api::wire::code;
 use flower_engine::{
     ViewError,
-    jobs::{Command, migration},
+    jobs::{Command, expiry, migration},
     partition::{self, catalog::List},
     sequencer::{self, Reply},
 };
@@ -124,12 +125,13 @@ impl Scheduler {
             self.router
                 .lead(work.within(partition), self.env.clock.mono() + RUN_LIMIT)
         };
-        if !self.consensus.without_room().is_empty() {
+        let is_expiry = expiry::table_of(&due.name).is_some();
+        if !self.has_room(is_expiry) {
             return self.pause().await;
         }
         let problem = match submit(sequencer::Command::Fire(due.clone())).await {
             Ok(Reply::Jobs(changed)) if changed.count > 0 => {
-                if migration::name_of(due).is_none() {
+                if migration::name_of(due).is_none() && !is_expiry {
                     let late_ms = self.env.clock.wall_ms().saturating_sub(due.at);
                     self.metrics.timers.committed(late_ms);
                 }
@@ -152,6 +154,17 @@ impl Scheduler {
             Ok(Reply::Jobs(changed)) if changed.count > 0 => Ran::Other,
             _ => self.pause().await,
         }
+    }
+
+    /// Whether the disks have room for a run. Expiry frees pages, so it may use a quarter of the
+    /// leader's reserve. Only that limits what it sends to the others, so they alone must not be full.
+    fn has_room(&self, is_expiry: bool) -> bool {
+        let full = self.consensus.without_room();
+        full.is_empty()
+            || is_expiry && full.contains(&self.consensus.me().member) && {
+                let disk = self.consensus.disk();
+                disk.free_bytes >= disk.reserve_bytes / 4 * 3
+            }
     }
 
     /// The end of a migration can leave a restored partition ready for its next bundle. Only

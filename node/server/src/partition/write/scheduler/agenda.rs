@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flower_api::{PartitionId, jobs::Kind};
 use flower_engine::{
     Space, View, ViewError, deploy,
-    jobs::{self, Declarations, Due, migration},
+    jobs::{self, Declarations, Due, expiry, migration},
     key::meta,
     partition::{
         Partition,
@@ -24,7 +24,7 @@ pub(crate) type Run = (Partition, Due);
 
 #[derive(Default)]
 pub(crate) struct Agenda {
-    /// Whether it lists scheduled actions instead of timers and migrations.
+    /// Whether it lists scheduled actions instead of timers, migrations and expiry.
     of_actions: bool,
     declarations: Declarations,
     /// The log index up to which changes have been noted.
@@ -163,6 +163,16 @@ impl Agenda {
                     false => job.kind != Kind::Queue,
                 });
             let is_held = deploy::is_catching_up(view)? && !is_reverted(Fix::RestoredJobsWait);
+            for table in expiry::tables(manifest).filter(|_| !self.of_actions) {
+                self.has_timers = true;
+                if is_held || is_expiring(&self.running, partition, table) {
+                    continue;
+                }
+                match expiry::next(view, deployment, table)? {
+                    Some(due) if due.at > now => later.push(due.at),
+                    due => found.extend(due.map(|due| (partition.clone(), due))),
+                }
+            }
             for (name, _) in listed {
                 self.has_timers = true;
                 if is_held {
@@ -197,21 +207,35 @@ impl Agenda {
         {
             self.visit_by(partition, at);
         }
+        Ok(self.start(found, capacity))
+    }
+
+    /// Marks the earliest runs as running. Expiry goes first, because timers that wait for disk
+    /// space must not keep it from freeing some.
+    fn start(&mut self, mut found: Vec<Run>, capacity: usize) -> Vec<Run> {
         found.sort();
+        found.sort_by_key(|(_, due)| expiry::table_of(&due.name).is_none());
         found.truncate(capacity);
         self.running.extend(found.iter().cloned());
-        Ok(found)
+        found
     }
+}
+
+/// Whether a batch of a table's expired rows is running.
+fn is_expiring(running: &BTreeSet<Run>, partition: &Partition, table: &str) -> bool {
+    let mut runs = running.iter();
+    runs.any(|(of, due)| of == partition && expiry::table_of(&due.name) == Some(table))
 }
 
 /// The partition whose timers a write to this stored key may change.
 fn affected(of_actions: bool, space: Space, key: &[u8]) -> Option<&str> {
     let (name, key) = owner_of(space, key).unwrap_or((PartitionId::ROOT, key));
     let relevant = match space {
-        Space::Index => key.starts_with(if of_actions { b"__queue_" } else { b"__timer_" }),
+        Space::Index if of_actions => key.starts_with(b"__queue_"),
+        Space::Index => key.starts_with(b"__timer_") || expiry::is_entry(key),
         Space::Meta => {
             [meta::ACTIVE, meta::IMPORTING, meta::CATCHING_UP].contains(&key)
-                || [meta::CRON, meta::MIGRATION]
+                || [meta::CRON, meta::MIGRATION, meta::EXPIRY]
                     .iter()
                     .any(|prefix| key.starts_with(prefix))
         }
