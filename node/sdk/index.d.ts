@@ -182,6 +182,8 @@ export interface Range<R = any> extends Iterable<R> {
   filter(predicate: (row: R) => unknown): Range<R>;
   /** At most `n` rows. */
   take(n: number): Range<R>;
+  /** Leaves out the first `n` rows. It does not read them, unless the range has a filter. */
+  skip(n: number): Range<R>;
   first(): R | null;
   all(): R[];
   /** Counts the rows. It reads the whole range, unless the index maintains the count. */
@@ -210,6 +212,14 @@ export interface Reader<R = any> {
 export interface IndexReader<R = any, On extends PropertyKey = string> {
   range(where?: Where<R, On>): Range<R>;
 }
+/** An ordered index of a table. */
+export interface TableIndexReader<R = any, On extends PropertyKey = string> extends IndexReader<R, On> {
+  /**
+   * The rows of several ranges, each once. The ranges give values for the same leading fields, and
+   * the rows are ordered by the remaining ones.
+   */
+  merge(ranges: readonly Where<R, On>[]): Range<R>;
+}
 /** The lazy results of a search, best first. A page can be short and still have a cursor. */
 export interface Search<R = any> extends Iterable<R>, Pick<Range<R>, "first" | "all" | "page"> {
   /** At most `n` rows. */
@@ -225,6 +235,8 @@ export interface TextReader<R = any, On extends PropertyKey = never> {
       ? [where?: { [K in Exclude<keyof R, "id">]?: Equal<R, K> }]
       : [where: { [K in On]: Equal<R, K> } & { [K in Exclude<keyof R, "id">]?: Equal<R, K> }]
   ): Search<R>;
+  /** Like `search`, for the rows that contain any of the words. Rare words count for more. */
+  searchAny: TextReader<R, On>["search"];
 }
 /** A table in a mutation. */
 export interface Writer<R = any, Input = Without<R, "id">> extends Reader<R> {
@@ -262,7 +274,7 @@ export interface Schema {}
 type Indexes<R, I> = {
   readonly [X in keyof I]: I[X] extends { readonly search: object }
     ? TextReader<R, On<I[X]>>
-    : IndexReader<R, On<I[X]> | "id">;
+    : TableIndexReader<R, On<I[X]> | "id">;
 };
 type Reading<T> = T extends Table<infer Name, infer F, infer I>
   ? Reader<Row<F, Name>> & Indexes<Row<F, Name>, I>

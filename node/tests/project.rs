@@ -118,6 +118,21 @@ fn text_search_agrees_with_a_model() {
 }
 
 #[test]
+fn searches_for_any_word_rank_with_bm25() {
+    node_test("search-any.mjs");
+}
+
+#[test]
+fn ranges_skip_and_merge() {
+    node_test("feeds.mjs");
+}
+
+#[test]
+fn rows_expire() {
+    node_test("expiry.mjs");
+}
+
+#[test]
 fn migrations_run_once_in_every_partition() {
     node_test("migrations.mjs");
 }

@@ -58,18 +58,23 @@ export class Range {
   }
   // All entries within the bounds, in the order asked for, without the limit.
   #entries() {
-    const { source, test, descending } = this.#at;
-    const found = source().filter(({ sort }) => test(sort));
-    return descending ? found.reverse() : found;
+    const found = this.#at.select(this.#at.source());
+    return this.#at.descending ? found.reverse() : found;
   }
   #matching() {
     return this.#entries().filter(({ row }) => this.#at.keep?.(row) ?? true);
   }
   #limited() {
-    return this.#matching().slice(0, this.#at.limit);
+    return this.#matching().slice(this.#at.skip).slice(0, this.#at.limit);
   }
-  #note(visited) {
-    this.#at.note?.(this.#at.keep ? this.#entries() : visited);
+  // A read also passes the keys of the `skip` entries before it.
+  #note(visited, skip = this.#at.limit === 0 ? 0 : this.#at.skip) {
+    if (this.#at.note === undefined) return;
+    const skipped = skip === 0 ? [] : this.#entries().slice(0, skip).map(({ sort }) => ({ sort }));
+    this.#at.note(this.#at.keep ? this.#entries() : [...skipped, ...visited]);
+  }
+  skip(n) {
+    return this.#with({ skip: this.#at.skip + whole(n, "skip(n)"), limit: Math.max(this.#at.limit - n, 0) });
   }
   filter(predicate) {
     const { keep = () => true } = this.#at;
@@ -108,9 +113,10 @@ export class Range {
     const most = Math.min(this.#at.limit, whole(size, "page({ size })"));
     const sign = this.#at.descending ? -1 : 1;
     const follows = ({ sort }, text) => sign * compareLists(sort, JSON.parse(text)) > 0;
-    const rest = this.#matching().filter((entry) => !cursor || follows(entry, cursor));
+    const skip = cursor ? 0 : this.#at.skip;
+    const rest = this.#matching().slice(skip).filter((entry) => !cursor || follows(entry, cursor));
     const page = endCursor ? rest.filter((entry) => !follows(entry, endCursor)) : rest.slice(0, most);
-    this.#note(endCursor ? page : rest.slice(0, most + 1));
+    this.#note(endCursor ? page : rest.slice(0, most + 1), skip);
     const last = page.at(-1) && JSON.stringify(page.at(-1).sort);
     const more = last && page.length === most && this.#entries().some((entry) => follows(entry, last));
     const next = endCursor || (more ? last : null);
@@ -129,23 +135,41 @@ export class Range {
   }
 }
 
+/** The entries of several ranges, each once, sorted by the fields for which they give no value. */
+function merged(name, fields, wheres, tests) {
+  const given = wheres.map((where) => fields.findIndex((field) => field === "id" || !(field in where) || isOps(where[field])));
+  if (given.some((count) => count !== given[0])) {
+    throw new TypeError(`${name}.merge: all ranges must give values for the same fields`);
+  }
+  return (entries) =>
+    entries
+      .filter(({ sort }) => tests.some((test) => test(sort)))
+      .map(({ sort, row }) => ({ sort: sort.slice(given[0]), row }))
+      .sort((a, b) => compareLists(a.sort, b.sort))
+      .filter(({ sort }, at, all) => at === 0 || compareLists(all[at - 1].sort, sort) !== 0);
+}
+
 /**
- * A range over `source`. `fields` name the parts of `sort`, the last being the id or the key;
- * `note` gets the entries that were visited, for what tracks its reads.
+ * A range over `source`, or the merge of several if `where` is a list. `fields` name the parts of
+ * `sort`, the last being the id or the key; `note` gets the entries that were visited, for what
+ * tracks its reads.
  */
 export function range({ name, source, fields, where = {}, numeric, note }) {
   const dateless = JSON.stringify(where, function (key, value) {
     return this[key] instanceof Date ? this[key].getTime() : value;
   });
-  const test = matcher(fields, JSON.parse(dateless), name);
-  const spanning = !(fields[0] in where) || isOps(where[fields[0]]);
+  const wheres = [JSON.parse(dateless)].flat();
+  const tests = wheres.map((one) => matcher(fields, one, name));
+  const select = Array.isArray(where) ? merged(name, fields, wheres, tests) : (entries) => entries.filter(({ sort }) => tests[0](sort));
+  const spanning = [where].flat().some((one) => !(fields[0] in one) || isOps(one[fields[0]]));
   return new Range({
     name,
     source,
-    test,
+    select,
     numeric,
     note: note && ((visited) => note(visited, spanning)),
     descending: false,
+    skip: 0,
     limit: Infinity,
   });
 }

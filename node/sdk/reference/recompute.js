@@ -226,7 +226,8 @@ export class Recomputation {
       }
       for (const index of indexes.keys()) {
         const noted = `${name}.${index}`;
-        api[index] = { range: (where) => this.range(name, index, where, note(this.path.at(-1), noted)) };
+        const read = (where) => this.range(name, index, where, note(this.path.at(-1), noted));
+        api[index] = { range: read, merge: read };
       }
       db[name] = api;
     }

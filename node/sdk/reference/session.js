@@ -80,7 +80,7 @@ export class Session {
       replace: (id, row) => this.rows.replace(name, id, row),
       delete: (id) => this.rows.delete(name, id),
     };
-    for (const index of indexes.keys()) api[index] = { range: read(index) };
+    for (const index of indexes.keys()) api[index] = { range: read(index), merge: read(index) };
     for (const method of ["insert", "patch", "replace", "delete", "get"]) {
       const act = api[method];
       api[method] = (...given) => this.#guarded(() => {

@@ -76,3 +76,34 @@ export function scores(rows, { text, where }) {
   }
   return found;
 }
+
+/**
+ * The BM25 scores of the rows with any of the words, by id.
+ * @param {Map<string, Record<string, unknown>>} rows
+ * @param {{ text: string, where: Record<string, unknown> }} search
+ */
+export function scoresOfAny(rows, { text, where }) {
+  const given = text.split(" ");
+  const prefix = given.pop();
+  const words = [...new Set(given)].map((word) => `${word} `);
+  if (prefix && !given.includes(prefix)) words.push(prefix);
+  const matches = words.map((word) => scores(rows, { text: word, where: { project: where.project } }));
+  const total = new Set(matches.flatMap((match) => [...match.keys()])).size;
+  const found = new Map();
+  for (const [at, word] of words.entries()) {
+    const idf = Math.ceil(Math.log1p((total - matches[at].size + 0.5) / (matches[at].size + 0.5)) * 65_536);
+    for (const [id, score] of scores(rows, { text: word, where })) found.set(id, (found.get(id) ?? 0) + idf * score);
+  }
+  return found;
+}
+
+/**
+ * A cursor with a changed byte, or a missing or added one.
+ * @param {string} cursor
+ * @param {Random} random
+ */
+export function damaged(cursor, random) {
+  const bytes = [...Buffer.from(cursor, "base64url")];
+  bytes.splice(random(bytes.length), random(2), ...(random(4) > 0 ? [random(256)] : []));
+  return Buffer.from(bytes).toString("base64url");
+}

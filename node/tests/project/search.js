@@ -21,6 +21,15 @@ export const page = query({ args: { text: t.text(), where: t.json(), cursor, end
   return { ids: rows.map((row) => row.id), cursor };
 });
 
+export const pageOfAny = query({ args: { text: t.text(), where: t.json(), cursor, endCursor: cursor, size: t.int() } }, (db, { text, where, ...options }) => {
+  const { rows, cursor } = db.issues.byText.searchAny(text, where).page(options);
+  return { ids: rows.map((row) => row.id), cursor };
+});
+
+export const titlesOfAny = query({ args: { text: t.text(), where: t.json() } }, (db, { text, where }) =>
+  db.issues.byText.searchAny(text, where).all().map((row) => row.title),
+);
+
 export const titles = query({ args: { project: t.text(), text: t.text(), n: t.int().optional() } }, (db, { project, text, n }) => {
   const results = db.issues.byText.search(text, { project });
   return (n === undefined ? results : results.take(n)).all().map((row) => row.title);

@@ -7,7 +7,7 @@ use std::{borrow::Cow, ops::Bound};
 use flower_api::manifest::FieldType;
 use serde_json::{Map, Value};
 
-use super::{codec, record, types};
+use super::{codec, record, types, view::Direction};
 
 /// How the row id appears at the end of a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +49,14 @@ impl KeyRange {
             }
         }
         self
+    }
+
+    /// Continues a scan after `key`.
+    pub fn pass(&mut self, key: Vec<u8>, direction: Direction) {
+        match direction {
+            Direction::Forward => self.from = Bound::Excluded(key),
+            Direction::Backward => self.to = Bound::Excluded(key),
+        }
     }
 
     /// Whether the range cannot contain any key.

@@ -28,6 +28,7 @@ const LOCALE: &str = include_str!("locale.js");
 const JSON: &str = include_str!("json.js");
 const FORMAT: &str = include_str!("format.js");
 const BUILTIN: &str = include_str!("builtin.js");
+const RANGES: &str = include_str!("ranges.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
 const SEARCH: &str = include_str!("search.js");
@@ -439,7 +440,8 @@ fn prepare(
     let runtime: Function = script(ctx, "runtime.js", RUNTIME)?;
     let begin: Function = stamp.get("begin")?;
     let builtins: Function = script(ctx, "builtin.js", BUILTIN)?;
-    let runtime: Object = runtime.call((host, stamp, encode, builtins, format))?;
+    let ranges: Function = script(ctx, "ranges.js", RANGES)?;
+    let runtime: Object = runtime.call((host, stamp, encode, builtins, format, ranges))?;
     let invoke: Function = runtime.get("invoke")?;
     for (name, source) in SDK_PARTS {
         evaluate(ctx, name, source).map_err(|why| Exception::throw_message(ctx, &why))?;

@@ -269,7 +269,7 @@ fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Err
         ctx,
         slot,
         "search",
-        |db, table: String, index: String, texts: Vec<String>, size: f64| {
+        |db, table: String, index: String, texts: Vec<String>, size: f64, any: bool| {
             let [text, conditions, cursor, end] =
                 &<[String; 4]>::try_from(texts).unwrap_or_default();
             let (table, index, size) = (&table, &index, limit(size).unwrap_or(0));
@@ -281,6 +281,7 @@ fn pages<'js>(ctx: &Ctx<'js>, slot: &Slot, host: &Object<'js>) -> Result<(), Err
                 cursor,
                 end,
                 size,
+                any,
             })
         }
     );

@@ -1,14 +1,14 @@
 // The database API and the entry points for calls. Evaluated once in each context, after the
 // prelude. `host` holds the functions of host.rs, `stamp` is the prelude's clock and random
-// numbers, `encode` comes from json.js, `builtins` from builtin.js, and `format` from format.js.
-(function (host, stamp, encode, builtins, format) {
+// numbers, `encode` comes from json.js, `builtins` from builtin.js, `format` from format.js, and
+// `ranges` from ranges.js.
+(function (host, stamp, encode, builtins, format, ranges) {
   "use strict";
   const KIND = Symbol.for("flower.kind");
   const { stringify } = JSON;
   const { parse } = stamp;
-  const { freeze, preventExtensions, keys: keysOf, values: valuesOf, isFrozen } = Object;
+  const { freeze, keys: keysOf, values: valuesOf, isFrozen } = Object;
   const isArray = Array.isArray;
-  const CHUNK = 64;
 
   function deepFreeze(value) {
     if (typeof value === "object" && value !== null && !isFrozen(value)) {
@@ -72,44 +72,12 @@
       const paging = OTHER_PAGING.includes(key) || (key === "limit" && options.size === undefined) ||
         (key === "after" && typeof value === "string" && !("cursor" in options));
       if (paging || !Object.hasOwn(input, key)) {
-        throw new TypeError(`page({ cursor, size }): unknown option '${key}'`);
+        throw new TypeError(`page({ cursor, size }): unknown option '${key}'${key === "offset" || key === "skip" ? "; call .skip(n) on the range" : ""}`);
       }
     }
   }
 
   // --- ranges --------------------------------------------------------------------------------
-
-  // JSON has neither undefined nor NaN: it would drop the one and turn the other into null.
-  function bound(value, where) {
-    if (value === undefined) {
-      throw new TypeError(`${where} is undefined; omit it, or use null to match rows without the field`);
-    }
-    if (typeof value === "number" && !(value - value === 0)) {
-      throw new TypeError(`${where} is ${value}; range bounds must be finite`);
-    }
-    return value;
-  }
-
-  function whereText(where, name, method) {
-    if (where === undefined) return "{}";
-    if (typeof where !== "object" || where === null || isArray(where)) {
-      throw new TypeError(`${name}.range() takes an object: { field: value or { gt, gte, lt, lte } }`);
-    }
-    // Plain data has no invalid bounds.
-    const text = encode.plain(where);
-    if (text !== undefined) return text;
-    const fields = keysOf(where);
-    for (let i = 0; i < fields.length; i++) {
-      const field = fields[i];
-      const value = where[field];
-      if (typeof value === "string") continue;
-      bound(value, `${name}.range: '${field}'`);
-      if (typeof value === "object" && value !== null) {
-        for (const op of keysOf(value)) bound(value[op], `${name}.range: '${field}.${op}'`);
-      }
-    }
-    return encode(where, method);
-  }
 
   function wholeNumber(n, what) {
     if (typeof n !== "number" || !(n >= 0) || n % 1 !== 0) {
@@ -124,165 +92,10 @@
     throw new TypeError(`page({ ${name} }): the cursor must be the string returned with the previous page`);
   }
 
-  const ASCENDING = freeze({ desc: false, limit: -1, test: undefined });
-
-  // It has few fields because QuickJS reallocates an object as they are added.
-  class Range {
-    // `{ table, index, values }`. With `values`, it reads a derived value, which must be settled first.
-    #source;
-    #where;
-    // `{ desc, limit, test }`, where `test` is the predicate of a filtered range.
-    #scan;
-    constructor(source, where, scan) {
-      this.#source = source;
-      this.#where = where;
-      this.#scan = scan;
-      preventExtensions(this);
-    }
-    #with(desc, limit, test) {
-      return new Range(this.#source, this.#where, { desc, limit, test });
-    }
-    #fresh() {
-      if (this.#source.values && writable) settle(false);
-    }
-    #open(limit) {
-      this.#fresh();
-      const { table, index } = this.#source;
-      return host.open(table, index, this.#where, this.#scan.desc, limit);
-    }
-    #least(n) {
-      return this.#scan.limit < 0 || n < this.#scan.limit ? n : this.#scan.limit;
-    }
-    get length() {
-      throw new TypeError("a range has no length; call .count() or .all()");
-    }
-    get 0() {
-      throw new TypeError("a range is not an array; call .first() or .all()");
-    }
-    toJSON() {
-      throw new TypeError("a range cannot be returned or stored; call .all(), .first() or .page()");
-    }
-    desc(extra) {
-      if (extra !== true) noExtra(extra, "desc", "no arguments; it reverses the order of the index");
-      const { desc, limit, test } = this.#scan;
-      return this.#with(!desc, limit, test);
-    }
-    take(n, extra) {
-      noExtra(extra, "take", "one argument");
-      const least = this.#least(wholeNumber(n, "take(n)"));
-      return this.#with(this.#scan.desc, least, this.#scan.test);
-    }
-    filter(predicate, extra) {
-      noExtra(extra, "filter", "one argument");
-      if (typeof predicate !== "function" || unfit(predicate) !== "") {
-        throw new TypeError("filter() takes a synchronous function of a row");
-      }
-      if (this.#scan.limit >= 0) throw new TypeError("call filter() before take(), which limits the matching rows");
-      const before = this.#scan.test;
-      const test = (row) => (before === undefined || before(row)) && predicate(row);
-      return this.#with(this.#scan.desc, -1, test);
-    }
-    first(extra) {
-      noExtra(extra, "first", FILTER);
-      if (this.#scan.test !== undefined) return this.take(1).all()[0] ?? null;
-      this.#fresh();
-      const { table, index } = this.#source;
-      return fromRow(host.first(table, index, this.#where, this.#scan.desc, this.#scan.limit));
-    }
-    all(extra) {
-      noExtra(extra, "all", FILTER);
-      if (this.#scan.test !== undefined) return [...this];
-      // The same as iterating, without the cost of a generator.
-      const all = [];
-      const cursor = this.#open(this.#scan.limit);
-      try {
-        for (let rows; (rows = host.next(cursor, CHUNK)).length > 0; ) {
-          for (let i = 0; i < rows.length; i++) all[all.length] = fromRow(rows[i]);
-        }
-      } finally {
-        host.close(cursor);
-      }
-      return all;
-    }
-    count(extra) {
-      noExtra(extra, "count", FILTER);
-      if (this.#scan.test !== undefined) return this.sum(() => 1);
-      this.#fresh();
-      const { table, index } = this.#source;
-      return host.count(table, index, this.#where, this.#scan.limit);
-    }
-    sum(what, extra) {
-      if (extra !== 0) noExtra(extra, "sum", "one argument");
-      if (typeof what === "string") {
-        this.#fresh();
-        // For a filtered range, the node only validates the field.
-        const limit = this.#scan.test === undefined ? this.#scan.limit : 0;
-        const { table, index } = this.#source;
-        const total = host.sum(table, index, this.#where, this.#scan.desc, limit, what);
-        return this.#scan.test === undefined ? total : this.sum((row) => row[what] ?? 0);
-      }
-      if (typeof what !== "function") throw new TypeError("sum() takes a field name or a function");
-      let total = 0;
-      for (const row of this) total += what(row);
-      if (typeof total !== "number" || total !== total) {
-        throw new TypeError("sum(): the function must return a number for every row");
-      }
-      return total;
-    }
-    page(options = {}, extra) {
-      noExtra(extra, "page", "one argument: { cursor, size }");
-      checkPageOptions(options);
-      const cursor = cursorText(options.cursor, "cursor");
-      const end = cursorText(options.endCursor, "endCursor");
-      const size = this.#least(wholeNumber(options.size ?? 50, "page({ size })"));
-      this.#fresh();
-      const { desc, test } = this.#scan;
-      if (end === "") return test === undefined ? this.#page(cursor, size) : this.#filteredPage(cursor, size);
-      const { table, index } = this.#source;
-      const rows = fromText(host.between(table, index, this.#where, desc, cursor, end));
-      return deepFreeze({ rows: test === undefined ? rows : rows.filter(test), cursor: end });
-    }
-    #page(cursor, size) {
-      const { table, index } = this.#source;
-      return fromText(host.page(table, index, this.#where, this.#scan.desc, cursor, size));
-    }
-    #filteredPage(cursor, size) {
-      const { test } = this.#scan;
-      const rows = [];
-      while (size > 0 && cursor !== null) {
-        const chunk = this.#page(cursor, size - rows.length > CHUNK ? size - rows.length : CHUNK);
-        let read = 0;
-        for (; read < chunk.rows.length && rows.length < size; read++) {
-          if (test(chunk.rows[read])) rows.push(chunk.rows[read]);
-        }
-        // A page that fills within a chunk needs the cursor of its last row.
-        cursor = (read < chunk.rows.length ? this.#page(cursor, read) : chunk).cursor;
-        if (rows.length === size) return deepFreeze({ rows, cursor });
-      }
-      return deepFreeze({ rows, cursor: null });
-    }
-    // Yields the rows that exist when the loop starts, whatever the loop writes.
-    *[Symbol.iterator]() {
-      const test = this.#scan.test;
-      const cursor = this.#open(test === undefined ? this.#scan.limit : -1);
-      try {
-        for (let size = 8, left = this.#scan.limit; left !== 0; size = Math.min(size * 8, CHUNK)) {
-          const rows = host.next(cursor, size);
-          if (rows.length === 0) return;
-          for (let i = 0; i < rows.length && left !== 0; i++) {
-            const row = fromRow(rows[i]);
-            if (test !== undefined && !test(row)) continue;
-            left--;
-            yield row;
-          }
-        }
-      } finally {
-        host.close(cursor);
-      }
-    }
-  }
-  freeze(Range.prototype);
-  freeze(Range);
+  const { rangeMethod, mergeMethod } = ranges({
+    host, encode, fromText, fromRow, deepFreeze, noExtra, isCallback, checkPageOptions, cursorText, wholeNumber, unfit, FILTER,
+    refresh: () => writable && settle(false),
+  });
 
   // --- derived values ------------------------------------------------------------------------
 
@@ -398,18 +211,6 @@
     return read(name, keyText(name, key));
   }
 
-  function rangeMethod(name, index, overValues) {
-    const label = index === "" ? name : `${name}.${index}`;
-    const method = `${label}.range`;
-    const source = { table: name, index, values: overValues };
-    return (where, extra, items) => {
-      if (extra !== undefined && !isCallback(where, extra, items)) {
-        noExtra(extra, method, "one argument; use .desc() and .take(n) for order and limit");
-      }
-      return new Range(source, whereText(where, label, method), ASCENDING);
-    };
-  }
-
   function valueReaders(name, index) {
     const api = { get: unary(`${name}.get`, (key) => read(name, keyText(name, key))) };
     if (index !== "") api[index] = freeze({ range: rangeMethod(name, index, true) });
@@ -430,7 +231,7 @@
     return encode(row, name);
   }
 
-  let searchMethod;
+  let searchMethods;
 
   function readers(name, indexes) {
     const api = {
@@ -440,7 +241,7 @@
       count: nullary(`${name}.count`, FILTER, () => api.range().count()),
     };
     for (const index of keysOf(indexes)) {
-      api[index] = freeze(indexes[index] ? { search: searchMethod(name, index) } : { range: rangeMethod(name, index, false) });
+      api[index] = freeze(indexes[index] ? searchMethods(name, index) : { range: rangeMethod(name, index, false), merge: mergeMethod(name, index) });
     }
     return api;
   }
@@ -663,7 +464,7 @@
       const tables = parse(tablesText);
       const derived = parse(derivedText);
       Object.assign(handlers, builtins(keysOf(tables), makeFault, sdk.declared().migrations));
-      searchMethod = searches?.({ host, fromText, encode, checkPageOptions, cursorText, wholeNumber });
+      searchMethods = searches?.({ host, fromText, encode, checkPageOptions, cursorText, wholeNumber });
       if (stamp.actions.load) {
         for (const [name, made] of [...functions(namespace), ...actions(namespace)]) names.set(made, name);
         stamp.actions.load({ declared: new Map(actions(namespace)), nameOf, encode, thrown, deepFreeze, fault: makeFault });

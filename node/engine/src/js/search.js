@@ -1,10 +1,10 @@
-// The `search` method of text indexes. Evaluated only for a bundle that declares one.
+// The methods of text indexes. Evaluated only for a bundle that declares one.
 
 /**
  * @typedef {{ rows: readonly object[], cursor: string | null }} Page
  * @typedef {(cursor: string, end: string, size: number) => Page} Fetch
  * @typedef {object} Helpers The helpers of runtime.js.
- * @property {{ search(table: string, index: string, request: string[], size: number): string }} host
+ * @property {{ search(table: string, index: string, request: string[], size: number, any: boolean): string }} host
  * @property {(json: string) => Page} fromText
  * @property {(value: unknown, context: string) => string} encode
  * @property {(options: unknown) => void} checkPageOptions
@@ -18,13 +18,16 @@
   class Search {
     #fetch;
     #limit;
+    #growth;
     /**
      * @param {Fetch} fetch
      * @param {number} limit
+     * @param {number} growth The factor by which the pages of a loop grow.
      */
-    constructor(fetch, limit) {
+    constructor(fetch, limit, growth) {
       this.#fetch = fetch;
       this.#limit = limit;
+      this.#growth = growth;
       Object.preventExtensions(this);
     }
     get length() {
@@ -35,7 +38,7 @@
     }
     /** @param {number} n */
     take(n) {
-      return new Search(this.#fetch, Math.min(this.#limit, wholeNumber(n, "take(n)")));
+      return new Search(this.#fetch, Math.min(this.#limit, wholeNumber(n, "take(n)")), this.#growth);
     }
     first() {
       return this.take(1).all()[0] ?? null;
@@ -52,8 +55,8 @@
     *[Symbol.iterator]() {
       /** @type {string | null} */
       let cursor = "";
-      for (let left = this.#limit; left > 0 && cursor !== null; ) {
-        const page = this.#fetch(cursor, "", Math.min(left, CHUNK));
+      for (let left = this.#limit, size = CHUNK; left > 0 && cursor !== null; size *= this.#growth) {
+        const page = this.#fetch(cursor, "", Math.min(left, size));
         yield* page.rows;
         left -= page.rows.length;
         cursor = page.cursor;
@@ -63,11 +66,11 @@
   Object.freeze(Search.prototype);
   Object.freeze(Search);
 
-  /** @type {(table: string, index: string) => (text: unknown, where?: unknown, extra?: unknown) => Search} */
+  /** @type {(table: string, index: string, any: boolean) => (text: unknown, where?: unknown, extra?: unknown) => Search} */
   const method =
-    (table, index) =>
+    (table, index, any) =>
     (text, where = {}, extra = undefined) => {
-      const label = `${table}.${index}.search`;
+      const label = `${table}.${index}.${any ? "searchAny" : "search"}`;
       if (typeof text !== "string" || typeof where !== "object" || where === null || extra !== undefined) {
         throw new TypeError(`${label}() takes a string, and an object of the values that fields must have`);
       }
@@ -78,8 +81,11 @@
       }
       const request = [text.toWellFormed(), encode(where, label)];
       /** @type {Fetch} */
-      const fetch = (cursor, end, size) => fromText(host.search(table, index, [...request, cursor, end], size));
-      return new Search(fetch, Infinity);
+      const fetch = (cursor, end, size) => fromText(host.search(table, index, [...request, cursor, end], size, any));
+      // Each page of a search for any word ranks all rows again, so a loop asks for ever larger ones.
+      return new Search(fetch, Infinity, any ? 8 : 1);
     };
-  return method;
+  /** @type {(table: string, index: string) => object} */
+  const methods = (table, index) => ({ search: method(table, index, false), searchAny: method(table, index, true) });
+  return methods;
 };

@@ -1,6 +1,8 @@
 //! Range reads in a transaction: cursors, pages, counts and sums. They see the transaction's own
 //! writes, and every entry scanned is charged.
 
+mod merge;
+
 use std::{ops::Bound, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -29,11 +31,14 @@ use crate::{
     limits::setting,
     problem,
 };
+use merge::Merge;
 
 /// A chunk ends with the row that reaches this size.
 const CHUNK_BYTES: usize = 256 << 10;
 /// The chunk size, in rows, for the engine's own reads.
 const CHUNK_ROWS: u64 = 64;
+/// Keys that count as one row read, if their rows are not read.
+pub(super) const KEYS_PER_ROW: u64 = 16;
 /// The exception for an invalid paging cursor. It omits the client's input, because QuickJS
 /// truncates long messages and this one is recognized by its text.
 pub(crate) const BAD_CURSOR: &str =
@@ -45,7 +50,8 @@ pub(crate) struct Wanted<'a> {
     pub table: &'a str,
     /// Empty for the table itself.
     pub index: &'a str,
-    /// JSON of the range.
+    /// JSON of the range's conditions, or a pair of the number of rows to skip and the conditions.
+    /// In a pair, a list of conditions asks for a merge.
     pub range: &'a str,
     pub descending: bool,
     /// The most rows to return; `None` for all.
@@ -76,14 +82,54 @@ pub(crate) struct Cursor {
     last: Option<Vec<u8>>,
     /// The version of the write set that it reads.
     version: Version,
+    /// The entries to pass before the first read.
+    skip: u64,
+    /// If present, it supplies the entries instead of `range`.
+    merge: Option<Box<Merge>>,
+}
+
+/// What a scan reads.
+struct Scan<'a> {
+    version: Version,
+    space: Space,
+    range: &'a KeyRange,
+    direction: Direction,
+    /// Whether rows are left unread, which makes the scan cheaper.
+    keys_only: bool,
 }
 
 impl Cursor {
-    /// Continues after `key`.
+    /// Continues after `key`, which it has visited.
     fn pass(&mut self, key: &[u8]) {
-        match self.direction {
-            Direction::Forward => self.range.from = Bound::Excluded(key.to_vec()),
-            Direction::Backward => self.range.to = Bound::Excluded(key.to_vec()),
+        match &mut self.merge {
+            Some(merge) => merge.pass(key),
+            None => self.range.pass(key.to_vec(), self.direction),
+        }
+    }
+
+    /// Excludes the entries before `start` and after `end`, which must lie within the range.
+    fn narrow(&mut self, start: Bound<Vec<u8>>, end: Bound<Vec<u8>>) {
+        let (from, to) = match self.direction {
+            Direction::Forward => (start, end),
+            Direction::Backward => (end, start),
+        };
+        if let Some(merge) = &mut self.merge {
+            return merge.narrow(refs(&from), refs(&to));
+        }
+        for (bound, new) in [(&mut self.range.from, from), (&mut self.range.to, to)] {
+            if new != Bound::Unbounded {
+                *bound = new;
+            }
+        }
+    }
+
+    fn scan(&self, keys_only: bool) -> Scan<'_> {
+        Scan {
+            version: self.version,
+            space: self.space,
+            range: &self.range,
+            direction: self.direction,
+            keys_only,
         }
     }
 
@@ -118,10 +164,10 @@ impl Transaction {
 
     /// The first row of a range as JSON; empty if there is none.
     pub fn first(&mut self, wanted: &Wanted) -> Result<String> {
-        let cursor = self.cursor(wanted)?;
+        let mut cursor = self.cursor(wanted)?;
         let mut found = None;
         self.walk(
-            &cursor,
+            &mut cursor,
             wanted.limit.unwrap_or(1).min(1),
             &mut |key, value| {
                 found = Some((key.to_vec(), value.to_vec()));
@@ -140,9 +186,21 @@ impl Transaction {
             return Err(over.into());
         }
         let deployment = Arc::clone(&self.deployment);
-        let ops = plain::object(wanted.range)
+        let request = plain::value(wanted.range)
             .map_err(|e| DbError::Wrong(format!("{}.range: {e}", wanted.table)))?;
-        let (source, prefix, range) = self.source(&deployment, wanted, &ops)?;
+        let (skip, conditions) = match &request {
+            Value::Array(_) => (request[0].as_u64(), &request[1]),
+            conditions => (Some(0), conditions),
+        };
+        let all = Map::new();
+        let (skip, ops, ranges) = match (skip, conditions) {
+            (Some(skip), Value::Object(ops)) => (skip, ops, None),
+            (Some(skip), Value::Array(ranges)) => (skip, &all, Some(ranges)),
+            _ => return Err(format!("{}.range: expected an object", wanted.table).into()),
+        };
+        let (source, prefix, range) = self.source(&deployment, wanted, ops)?;
+        let merge = ranges.map(|ranges| self.merge(&deployment, wanted, ranges));
+        let merge = merge.transpose()?.map(Box::new);
         let range = range.cut();
         let space = match source {
             Source::Rows => Space::Data,
@@ -156,12 +214,14 @@ impl Transaction {
             table: wanted.table.to_owned(),
             source,
             space,
-            prefix_bytes: prefix.len(),
+            prefix_bytes: if merge.is_some() { 0 } else { prefix.len() },
             range,
             direction,
             remaining: wanted.limit,
             last: None,
             version: NOW,
+            skip,
+            merge,
         })
     }
 
@@ -230,13 +290,48 @@ impl Transaction {
     /// Scans and charges up to `most` entries of a range, passing each key and value to `take`.
     fn walk(
         &mut self,
-        cursor: &Cursor,
+        cursor: &mut Cursor,
         most: u64,
         take: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<()> {
-        let (space, direction) = (cursor.space, cursor.direction);
-        let walked = self.scan_at(cursor.version, space, &cursor.range, direction, most, take)?;
-        if let (Some((window, present)), Source::Index(name)) = (walked, &cursor.source) {
+        if cursor.skip > 0 && most > 0 {
+            let (mut last, skip) = (Vec::new(), std::mem::take(&mut cursor.skip));
+            self.visit(cursor, true, skip, &mut |key, _| {
+                key.clone_into(&mut last);
+                true
+            })?;
+            if !last.is_empty() {
+                cursor.pass(&last);
+            }
+        }
+        self.visit(cursor, false, most, take)
+    }
+
+    fn visit(
+        &mut self,
+        cursor: &mut Cursor,
+        keys_only: bool,
+        most: u64,
+        take: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<()> {
+        let Some(mut merge) = cursor.merge.take() else {
+            return self.scan_source(&cursor.source, &cursor.scan(keys_only), most, take);
+        };
+        let walked = self.walk_merged(cursor, &mut merge, most, take);
+        cursor.merge = Some(merge);
+        walked
+    }
+
+    /// Scans, and makes a running derived function depend on what was read.
+    fn scan_source(
+        &mut self,
+        source: &Source,
+        scan: &Scan,
+        most: u64,
+        take: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<()> {
+        let walked = self.scan_at(scan, most, take)?;
+        if let (Some((window, present)), Source::Index(name)) = (walked, source) {
             self.graph.read_window(name, window, present);
         }
         Ok(())
@@ -253,18 +348,51 @@ impl Transaction {
         most: u64,
         take: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<Option<(Window, bool)>> {
-        self.scan_at(NOW, space, range, direction, most, take)
+        let scan = Scan {
+            version: NOW,
+            space,
+            range,
+            direction,
+            keys_only: false,
+        };
+        self.scan_at(&scan, most, take)
+    }
+
+    /// Scans up to `most` keys in ascending order, of which several count as one row.
+    pub(super) fn scan_keys(
+        &mut self,
+        space: Space,
+        range: &KeyRange,
+        most: u64,
+        take: &mut dyn FnMut(&[u8]),
+    ) -> Result<()> {
+        let scan = Scan {
+            version: NOW,
+            space,
+            range,
+            direction: Direction::Forward,
+            keys_only: true,
+        };
+        let mut visit = |key: &[u8], _: &[u8]| {
+            take(key);
+            true
+        };
+        self.scan_at(&scan, most, &mut visit).map(drop)
     }
 
     fn scan_at(
         &mut self,
-        version: Version,
-        space: Space,
-        range: &KeyRange,
-        direction: Direction,
+        scan: &Scan,
         most: u64,
         take: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<Option<(Window, bool)>> {
+        let Scan {
+            version,
+            space,
+            range,
+            direction,
+            keys_only,
+        } = *scan;
         if most == 0 || range.is_empty() {
             return Ok(None);
         }
@@ -275,12 +403,17 @@ impl Transaction {
         let (mut left, mut over, mut present) = (most, Ok(()), false);
         let mut end = None;
         let mut visit = |key: &[u8], value: &[u8]| {
+            let is_unread = keys_only && space == Space::Data;
+            let bytes = key.len() + if is_unread { 0 } else { value.len() };
             if space == Space::Data && !key.ends_with(ROW_TAIL) {
-                over = Self::charge_step(cost, limits, deadline, key.len() + value.len());
+                over = Self::charge_step(cost, limits, deadline, bytes);
                 return over.is_ok();
             }
             present = true;
-            over = Self::charge_read(cost, limits, deadline, key.len() + value.len());
+            over = match keys_only && !(most - left).is_multiple_of(KEYS_PER_ROW) {
+                true => Self::charge_step(cost, limits, deadline, bytes),
+                false => Self::charge_read(cost, limits, deadline, bytes),
+            };
             left -= 1;
             let going = over.is_ok() && take(key, value) && left > 0;
             if !going {
@@ -362,17 +495,23 @@ impl Transaction {
 
     /// Like [`Self::next`], as the JSON of each row.
     pub fn next_rows(&mut self, number: usize, most: u64) -> Result<Vec<String>> {
-        let mut cursor = match self.opened(number)? {
-            cursor if cursor.remaining == Some(0) => return Ok(Vec::new()),
-            cursor => cursor.clone(),
+        if self.opened(number)?.remaining == Some(0) {
+            return Ok(Vec::new());
+        }
+        // A merge is too large to copy for each chunk.
+        let merge = self.cursors[number].merge.take();
+        let mut cursor = Cursor {
+            merge,
+            ..self.cursors[number].clone()
         };
-        let rows = self.advance(&mut cursor, most)?;
+        let rows = self.advance(&mut cursor, most);
+        self.cursors[number] = cursor;
+        let rows = rows?;
         // Only the end of the range cuts a small chunk short, so there is no need to look again.
         let bytes: usize = rows.iter().map(String::len).sum();
         if (rows.len() as u64) < most && bytes < CHUNK_BYTES / 2 {
-            cursor.remaining = Some(0);
+            self.cursors[number].remaining = Some(0);
         }
-        self.cursors[number] = cursor;
         Ok(rows)
     }
 
@@ -391,7 +530,8 @@ impl Transaction {
         field: Option<&str>,
     ) -> Result<Option<(u64, f64)>> {
         let deployment = Arc::clone(&self.deployment);
-        let Some(table) = deployment.manifest.tables.get(wanted.table) else {
+        let is_plain = cursor.skip == 0 && cursor.merge.is_none();
+        let Some(table) = (deployment.manifest.tables.get(wanted.table)).filter(|_| is_plain) else {
             return Ok(None);
         };
         let position = |index: &StoredIndex| match field {
@@ -430,14 +570,14 @@ impl Transaction {
 
     /// The number of rows in a range. Without maintained totals, every entry is read and charged.
     pub fn count(&mut self, wanted: &Wanted) -> Result<u64> {
-        let cursor = self.cursor(wanted)?;
+        let mut cursor = self.cursor(wanted)?;
         if wanted.limit.is_none()
             && let Some((count, _)) = self.totals(wanted, &cursor, None)?
         {
             return Ok(count);
         }
         let mut count = 0;
-        self.walk(&cursor, wanted.limit.unwrap_or(u64::MAX), &mut |_, _| {
+        self.walk(&mut cursor, wanted.limit.unwrap_or(u64::MAX), &mut |_, _| {
             count += 1;
             true
         })?;
@@ -480,12 +620,26 @@ impl Transaction {
         }
     }
 
+    /// A cursor between the client's cursors, of which an empty one is absent.
+    fn paging_cursor(&mut self, wanted: &Wanted, after: &str, end: &str) -> Result<Cursor> {
+        let mut cursor = self.cursor(wanted)?;
+        let bound = |text: &str, kind: fn(Vec<u8>) -> Bound<Vec<u8>>| match text {
+            "" => Ok(Bound::Unbounded),
+            text => position(&self.deployment, &cursor, text).map(kind),
+        };
+        let start = bound(after, Bound::Excluded)?;
+        let end = bound(end, Bound::Included)?;
+        cursor.narrow(start, end);
+        // The previous page has skipped those rows.
+        if !after.is_empty() {
+            cursor.skip = 0;
+        }
+        Ok(cursor)
+    }
+
     /// A page of rows and the cursor of the next page, if there is one.
     pub fn page(&mut self, wanted: &Wanted, after: &str, size: u64) -> Result<String> {
-        let mut cursor = self.cursor(wanted)?;
-        if !after.is_empty() {
-            cursor.pass(&position(&self.deployment, &cursor, after)?);
-        }
+        let mut cursor = self.paging_cursor(wanted, after, "")?;
         cursor.remaining = Some(size);
         let mut rows = Vec::new();
         let mut last = None;
@@ -498,7 +652,7 @@ impl Transaction {
             rows.append(&mut more);
         }
         let mut further = false;
-        self.walk(&cursor, 1, &mut |_, _| {
+        self.walk(&mut cursor, 1, &mut |_, _| {
             further = true;
             true
         })?;
@@ -511,15 +665,7 @@ impl Transaction {
 
     /// The rows after the cursor `after`, up to and including the position of `end`, as a JSON list.
     pub fn between(&mut self, wanted: &Wanted, after: &str, end: &str) -> Result<String> {
-        let mut cursor = self.cursor(wanted)?;
-        let end = Bound::Included(position(&self.deployment, &cursor, end)?);
-        if !after.is_empty() {
-            cursor.pass(&position(&self.deployment, &cursor, after)?);
-        }
-        match cursor.direction {
-            Direction::Forward => cursor.range.to = end,
-            Direction::Backward => cursor.range.from = end,
-        }
+        let mut cursor = self.paging_cursor(wanted, after, end)?;
         let mut rows = Vec::new();
         loop {
             let mut more = self.advance(&mut cursor, CHUNK_ROWS)?;
@@ -535,6 +681,9 @@ impl Transaction {
 fn position(deployment: &Deployment, cursor: &Cursor, text: &str) -> Result<Vec<u8>> {
     let wrong = || DbError::BadCursor;
     let suffix = URL_SAFE_NO_PAD.decode(text).map_err(|_| wrong())?;
+    if let Some(merge) = &cursor.merge {
+        return merge.is_key(&suffix).then_some(suffix).ok_or_else(wrong);
+    }
     let base = match (&cursor.range.from, &cursor.range.to) {
         (Bound::Included(k) | Bound::Excluded(k), _) => k,
         (Bound::Unbounded, _) => return Err(wrong()),

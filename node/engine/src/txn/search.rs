@@ -1,10 +1,11 @@
-//! Searches a text index.
+//! Searches a text index for the rows that contain all words. [`any`] finds those with any of them.
 //!
 //! One word of the search, the driver, supplies the candidates: its entries, best first, in blocks
 //! of [`BLOCK`]. Each block is ranked by the scores of all words. The ranking is therefore exact
 //! if any word is in at most that many rows, and a common word costs no more than one block.
 //! The driver is the rarest word, unless all are common and often occur together.
 
+mod any;
 mod position;
 
 use std::{
@@ -19,11 +20,12 @@ use serde_json::{Map, Value, json};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{
+    cursor::KEYS_PER_ROW,
     transaction::{DbError, Result, Transaction, damaged, declared},
     versions::NOW,
 };
 use crate::{
-    CallError, Deployment, Direction, Space,
+    CallError, Deployment, Space,
     data::{
         codec,
         index::StoredIndex,
@@ -45,9 +47,9 @@ const SAMPLE: u64 = 64;
 const SAMPLE_MATCHES: usize = 16;
 /// The most entries that are read to find the rarest of several common words.
 const RACE_ENTRIES: u64 = 64 * BLOCK;
-/// Entries that count as one row read.
-const ENTRIES_PER_ROW: u64 = 16;
 const MAX_WORDS: usize = 32;
+/// The limit of a search for any word, which takes whole questions.
+const MAX_ANY_WORDS: usize = 128;
 const MAX_TEXT_BYTES: usize = 1_024;
 /// The bytes of an entry after its term: the weight and the id.
 const TAIL_BYTES: usize = 9 + codec::ID_CHARS;
@@ -64,6 +66,8 @@ pub(crate) struct Request<'a> {
     /// A cursor at which the page ends, whatever its size; may be empty.
     pub end: &'a str,
     pub size: u64,
+    /// Whether one word suffices for a row to match.
+    pub any: bool,
 }
 
 struct Query<'a> {
@@ -85,6 +89,10 @@ struct Posting {
 impl Posting {
     fn id(&self) -> &str {
         record::id_of_index_key(&self.key).unwrap_or_default()
+    }
+
+    fn term(&self) -> Option<&[u8]> {
+        self.key.get(1..self.key.len().checked_sub(TAIL_BYTES + 2)?)
     }
 }
 
@@ -123,8 +131,9 @@ impl<'a> Query<'a> {
         let tokenizer = index.tokenizer().unwrap_or(Tokenizer::V1);
         let words =
             (request.text.len() <= MAX_TEXT_BYTES).then(|| text::words(tokenizer, request.text));
-        let Some(words) = words.filter(|words| words.len() <= MAX_WORDS) else {
-            let why = format!("a search has at most {MAX_WORDS} words and {MAX_TEXT_BYTES} bytes");
+        let most = if request.any { MAX_ANY_WORDS } else { MAX_WORDS };
+        let Some(words) = words.filter(|words| words.len() <= most) else {
+            let why = format!("a search has at most {most} words and {MAX_TEXT_BYTES} bytes");
             return Err(CallError::Refused(problem::invalid_args(why)).into());
         };
         Ok(Self {
@@ -163,9 +172,8 @@ impl<'a> Query<'a> {
         range
     }
 
-    /// The row's score, if it matches and `posting` is its first entry for the driver. A prefix can
-    /// match several terms of a row, and only the first counts.
-    fn score(&self, row: &Row, driver: usize, posting: &Posting) -> Option<u32> {
+    /// Whether a row satisfies the conditions on fields outside the index.
+    fn holds(&self, row: &Row) -> bool {
         let index: StoredIndex = self.index;
         let equal =
             |a: &Value, b: &Value| a == b || a.as_f64().is_some_and(|a| Some(a) == b.as_f64());
@@ -173,13 +181,22 @@ impl<'a> Query<'a> {
             Value::Array(items) => items.iter().any(|item| equal(item, wanted)),
             value => equal(value, wanted),
         };
-        self.conditions.iter().all(holds).then_some(())?;
-        let terms = index.terms(row, |term| self.words.iter().any(|word| word.matches(term)));
+        self.conditions.iter().all(holds)
+    }
+
+    /// The terms of a row that match a word, with their weights.
+    fn terms(&self, row: &Row) -> BTreeMap<String, u32> {
+        let index: StoredIndex = self.index;
+        index.terms(row, |term| self.words.iter().any(|word| word.matches(term)))
+    }
+
+    /// The row's score, if it matches and `posting` is its first entry for the driver. A prefix can
+    /// match several terms of a row, and only the first counts.
+    fn score(&self, row: &Row, driver: usize, posting: &Posting) -> Option<u32> {
+        self.holds(row).then_some(())?;
+        let terms = self.terms(row);
         let first = |word: &Word| terms.iter().find(|(term, _)| word.matches(term));
-        let term = posting
-            .key
-            .get(1..posting.key.len().checked_sub(TAIL_BYTES + 2)?)?;
-        (first(&self.words[driver])?.0.as_bytes() == term).then_some(())?;
+        (first(&self.words[driver])?.0.as_bytes() == posting.term()?).then_some(())?;
         let score = |word| first(word).map(|(term, weight)| word.score(term.len(), *weight));
         self.words.iter().map(score).sum()
     }
@@ -200,11 +217,12 @@ impl Transaction {
         }
         let deployment = Arc::clone(&self.deployment);
         let query = Query::new(&deployment, request)?;
-        let (mut rows, mut next) = (Vec::new(), None);
-        if !query.words.is_empty() {
-            next = self.fill_page(&query, request, &mut rows)?;
-        }
-        let cursor = json!(next.map(|next| next.encode(&query)));
+        let mut rows = Vec::new();
+        let cursor = json!(match request.any {
+            _ if query.words.is_empty() => None,
+            true => self.fill_page_of_any(&query, request, &mut rows)?,
+            false => (self.fill_page(&query, request, &mut rows)?).map(|next| next.encode(&query)),
+        });
         Ok(format!(
             "{{\"rows\":[{}],\"cursor\":{cursor}}}",
             rows.join(",")
@@ -275,18 +293,9 @@ impl Transaction {
         most: u64,
     ) -> Result<Vec<Posting>> {
         let (mut keys, skip) = (Vec::new(), query.scope.len());
-        self.scan(
-            Space::Index,
-            range,
-            Direction::Forward,
-            most,
-            &mut |key, _| {
-                keys.push(key[skip..].to_vec());
-                true
-            },
-        )?;
-        let count = keys.len() as u64;
-        self.cost.rows_read -= count - count.div_ceil(ENTRIES_PER_ROW);
+        self.scan_keys(Space::Index, range, most, &mut |key| {
+            keys.push(key[skip..].to_vec());
+        })?;
         let parse = |key: Vec<u8>| {
             let term_bytes = key.len().checked_sub(TAIL_BYTES + 3)?;
             let weight = codec::pop(&key[key.len() - TAIL_BYTES..])?.0.as_i64()?;
@@ -303,7 +312,7 @@ impl Transaction {
         for word in (0..all.len()).filter(|_| query.words.len() > 1) {
             let postings = self.postings(query, word, &query.range(word, &[], &[]), most)?;
             if (postings.len() as u64) < most {
-                most = most.min(ENTRIES_PER_ROW * postings.len() as u64);
+                most = most.min(KEYS_PER_ROW * postings.len() as u64);
                 all[word] = scores_of(&postings);
             }
         }
@@ -330,7 +339,7 @@ impl Transaction {
     /// the call's rows, and about a quarter of its bytes.
     fn race(&mut self, query: &Query) -> Result<Vec<Scores>> {
         let words = query.words.len();
-        let entries = RACE_ENTRIES.min(self.limits.rows_read / 8 * ENTRIES_PER_ROW);
+        let entries = RACE_ENTRIES.min(self.limits.rows_read / 8 * KEYS_PER_ROW);
         let byte_limit = self.cost.bytes_read + self.limits.bytes_read / 4;
         let mut read: Vec<Vec<Posting>> = (0..words).map(|_| Vec::new()).collect();
         let mut all = vec![None; words];

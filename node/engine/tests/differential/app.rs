@@ -394,9 +394,10 @@ function caught(act) {
     return { name: e.name, message: e.message, code: e.code, data: e.data };
   }
 }
-function read(range, { desc, n, how }) {
+function read(range, { desc, n, skip, how }) {
   if (desc) range = range.desc();
   if (n !== undefined) range = range.take(n);
+  if (skip !== undefined) range = range.skip(skip);
   if (how === "count") return range.count();
   if (how === "first") return range.first();
   return how === "page" ? range.page({ size: 3 }).rows : range.all();

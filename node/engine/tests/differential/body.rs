@@ -71,26 +71,32 @@ impl Scope<'_> {
         }
     }
 
-    /// A `db.tX.iK.range(…)` expression for table X, optionally descending or limited.
+    /// A range or a merge of an index of table X, optionally descending, with an offset or limited.
     fn range(&self, rng: &mut Rng, table: usize) -> String {
         let index = rng.below(self.app.tables[table].indexes.len());
         let on = self.app.tables[table].indexes[index].clone();
-        let wanted = self.wanted(rng, table, &on);
-        let desc = if rng.chance(35) { ".desc()" } else { "" };
-        let take = match rng.chance(30) {
-            true => format!(".take({})", rng.between(1, 4)),
-            false => String::new(),
-        };
-        format!("db.t{table}.i{index}.range({wanted}){desc}{take}")
-    }
-
-    /// An equality prefix and an optional range. This gives both windows within one index value and
-    /// windows that span several.
-    fn wanted(&self, rng: &mut Rng, table: usize, on: &[&str]) -> String {
         let equal = match rng.chance(30) {
             true => 0,
             false => 1 + rng.below(on.len()),
         };
+        let call = if rng.chance(20) {
+            let count = rng.below(4);
+            let ranges = Vec::from_iter((0..count).map(|_| self.wanted(rng, table, &on, equal)));
+            format!("merge([{}])", ranges.join(", "))
+        } else {
+            format!("range({})", self.wanted(rng, table, &on, equal))
+        };
+        let desc = if rng.chance(35) { ".desc()" } else { "" };
+        let [skip, take] = [("skip", 15), ("take", 30)].map(|(method, percent)| match rng.chance(percent) {
+            true => format!(".{method}({})", rng.between(1, 4)),
+            false => String::new(),
+        });
+        format!("db.t{table}.i{index}.{call}{desc}{skip}{take}")
+    }
+
+    /// An equality prefix and an optional range. This gives both windows within one index value and
+    /// windows that span several.
+    fn wanted(&self, rng: &mut Rng, table: usize, on: &[&str], equal: usize) -> String {
         let mut parts = Vec::new();
         for field in &on[..equal] {
             parts.push(format!("{field}: {}", self.value(rng, table, field)));

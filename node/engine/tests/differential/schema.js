@@ -36,11 +36,15 @@ const dated = ({ at, stamp, ...row }) => ({
   ...(stamp === undefined ? {} : { mark: { at: new Date(stamp) } }),
 });
 
-function rangeOf(db, { index, where, desc, odd, since }) {
+/** Conditions on the same fields, with another group or tag. */
+const varied = (where, n) => (typeof where.tags === "string" ? { ...where, tags: "xyz"[n] } : typeof where.group === "number" ? { ...where, group: n } : where);
+
+function rangeOf(db, { index, where, desc, odd, since, others, skip }) {
   let range = index ? db.items[index].range(where) : db.items.range();
+  if (index && others) range = db.items[index].merge([where, ...others.map((other) => varied(where, other))]);
   if (since !== undefined) range = db.items.byTime.range({ at: { gte: new Date(since) } });
   if (odd) range = range.filter((row) => row.n % 2 === 1);
-  return desc ? range.desc() : range;
+  return (desc ? range.desc() : range).skip(skip ?? 0);
 }
 
 function pages(range) {

@@ -60,6 +60,17 @@ fn read(rng: &mut Rng) -> Value {
     op
 }
 
+/// Sometimes merges a read with others, or gives it an offset.
+fn varied(mut op: Value, rng: &mut Rng) -> Value {
+    if rng.chance(35) {
+        op["others"] = json!([rng.below(3), rng.below(3)]);
+    }
+    if rng.chance(30) {
+        op["skip"] = json!(rng.below(4));
+    }
+    op
+}
+
 /// Runs a call on the engine and the reference, and returns the response.
 fn play(world: &mut World, reference: &Reference, step: &Step) -> Value {
     let (kind, name) = if step.query {
@@ -83,6 +94,7 @@ fn play(world: &mut World, reference: &Reference, step: &Step) -> Value {
 
 pub fn play_seed(seed: u64) {
     let (rng, reference) = (&mut Rng::new(seed), Reference::new(BUNDLE));
+    let variants = &mut Rng::new(!seed);
     let mut world = World::deployed(&BUNDLE.replace("TOTALS = true", "TOTALS = false"), 1).unwrap();
     let (mut building, mut built, mut rejected) = (false, false, 0);
     for round in 1..80 {
@@ -90,10 +102,15 @@ pub fn play_seed(seed: u64) {
         let query = Step {
             revision,
             query: true,
-            ops: vec![read(rng)],
+            ops: vec![varied(read(rng), variants)],
         };
         let earlier = world.evaluate(&query, Arc::clone(&world.view)).unwrap();
-        let ops = vec![write(rng), read(rng), write(rng), json!({ "op": "values" })];
+        let ops = vec![
+            write(rng),
+            varied(read(rng), variants),
+            write(rng),
+            json!({ "op": "values" }),
+        ];
         let mutation = Step {
             revision,
             query: false,

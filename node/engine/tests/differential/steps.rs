@@ -156,6 +156,9 @@ fn read(rng: &mut Rng, app: &App) -> Value {
 
 fn ordered(rng: &mut Rng, mut read: Value) -> Value {
     read["desc"] = json!(rng.chance(50));
+    if rng.chance(20) {
+        read["skip"] = json!(rng.below(4));
+    }
     read["how"] = json!(rng.pick(&["all", "all", "count", "first", "page"]));
     if rng.chance(40) {
         read["n"] = json!(rng.between(1, 4));

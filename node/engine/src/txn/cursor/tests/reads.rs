@@ -10,6 +10,8 @@ enum Read {
     Range(Ask, usize),
     Count(Ask),
     Page(Ask, u64),
+    /// A page after an offset, of the range alone or merged with those for other first values.
+    Offset(Ask, u64, Vec<Value>),
 }
 
 fn read() -> impl Strategy<Value = Read> {
@@ -18,6 +20,14 @@ fn read() -> impl Strategy<Value = Read> {
         4 => (ask(), 0..12usize).prop_map(|(ask, most)| Read::Range(ask, most)),
         2 => ask().prop_map(Read::Count),
         2 => (ask(), 1..4u64).prop_map(|(ask, size)| Read::Page(ask, size)),
+        4 => ask().prop_flat_map(|ask| {
+            let first = INDEXES[ask.index].1.first().filter(|_| !ask.equal.is_empty());
+            let others = first.map_or_else(
+                || Just(Vec::new()).boxed(),
+                |field| prop::collection::vec(value_for(field), 0..4).boxed(),
+            );
+            (0..4u64, others).prop_map(move |(skip, others)| Read::Offset(ask.clone(), skip, others))
+        }),
     ]
 }
 
@@ -55,6 +65,19 @@ fn run(view: &MemoryView, known: &Rows, own: &[Op], reads: &[Read]) -> (String, 
                 .unwrap()
                 .to_string(),
             Read::Page(ask, size) => tx.page(&wanted(ask, &ask.json(known)), "", *size).unwrap(),
+            Read::Offset(ask, skip, others) => {
+                let mut ranges = ask.json(known);
+                for other in others {
+                    let mut ask = ask.clone();
+                    ask.equal[0] = other.clone();
+                    ranges += &format!(",{}", ask.json(known));
+                }
+                let request = match others.is_empty() {
+                    true => format!("[{skip},{ranges}]"),
+                    false => format!("[{skip},[{ranges}]]"),
+                };
+                tx.page(&wanted(ask, &request), "", 2).unwrap()
+            }
         };
         seen.push_str(&answer);
         seen.push('\n');
