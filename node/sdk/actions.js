@@ -12,6 +12,16 @@ const MAX_TIMEOUT_MS = 600_000;
  * @typedef {{ [ENV]?: Record<string, string> }} Context
  */
 
+/** @param {unknown} path */
+function mountPath(path) {
+  const form = /^(\/|(\/(\{partition\}|[\w~-][\w.~-]*|\.[\w~-][\w.~-]*))+)$/;
+  if (typeof path !== "string" || path.length > 200 || !form.test(path) || path.split("{").length > 2) {
+    throw new TypeError('endpoint: path must be like "/api" or "/teams/{partition}/api", with at most 200 characters and no slash at its end');
+  }
+  if (/^\/(v1(\/|$)|readyz$)/.test(path)) throw new TypeError(`endpoint: the node itself serves ${path}; choose another path, such as /api${path}`);
+  return path;
+}
+
 /**
  * Creates the declaration functions from the helpers of index.js.
  * @param {object} sdk
@@ -54,6 +64,8 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
       managesPartitions: flag("managesPartitions"),
       strictRetries: flag("strictRetries"),
       ...(options.concurrency !== undefined && { concurrency: integer("concurrency", 0, 1_000_000) }),
+      ...(options.path !== undefined && { path: mountPath(options.path) }),
+      ...(options.maxBodyBytes !== undefined && { maxBodyBytes: integer("maxBodyBytes", 0, Number.MAX_SAFE_INTEGER) }),
     };
     const retries = { attempts: integer("attempts", 10, 1_000_000), backoffMs: integer("backoffMs", 1_000, 3_600_000) };
     return { [KIND]: kind, spec, retries, handler, allow: options.allow };
@@ -114,7 +126,7 @@ export function actionDeclarations({ refuseUnknown, signatureOf, register }) {
     },
     /** @param {unknown[]} args */
     endpoint(...args) {
-      const made = Object.freeze(declare("endpoint", [], args));
+      const made = Object.freeze(declare("endpoint", ["path", "maxBodyBytes"], args));
       register(made, "an endpoint");
       return made;
     },

@@ -468,11 +468,21 @@ type ArgsAnd<A, Options> = {} extends A ? [args?: A, options?: Options] : [args:
 /** A value after it has been stored as JSON, which turns a `Date` into a string. */
 export type StepResult<R> = R extends { toJSON(): infer J } ? J : R extends string | number ? R : R extends object ? { [K in keyof R]: StepResult<R[K]> } : R;
 
-/** The context of an action or an endpoint. Its calls run as the service, so no `allow` rule applies to them. */
+/** The options of a query or a mutation that an action calls. */
+export interface CallOptions {
+  /** Another partition, which needs `managesPartitions`. */
+  partition?: string;
+  /** The user whose access rules apply; null for an anonymous caller. */
+  as?: Caller | { id: string; claims?: Record<string, unknown> } | null;
+}
+
+/** The context of an action or an endpoint. Without `as`, its calls run as the service, so no `allow` rule applies to them. */
 export interface Context {
   /** The caller of an action. It is `service` for a scheduled one, and `anonymous` in an endpoint. */
   readonly caller: Caller;
   readonly partition: string;
+  /** The origin at which clients reach the cluster, if `FLOWER_PUBLIC_URL` or `flower dev` sets it. */
+  readonly publicUrl: string | null;
   /** The job of a scheduled action. Its id is the same in every attempt, and unique in the partition. */
   readonly job: {
     readonly id: string;
@@ -486,12 +496,12 @@ export interface Context {
    * job, `run` always runs.
    */
   step<R>(name: string, run: () => R | Promise<R>): Promise<StepResult<R>>;
-  /** Runs an exported query, which sees every earlier write. `partition` needs `managesPartitions`. */
-  query<A, R>(query: Declared<"query", A, R>, ...rest: ArgsAnd<NoInfer<A>, { partition?: string }>): Promise<R>;
+  /** Runs an exported query, which sees every earlier write. */
+  query<A, R>(query: Declared<"query", A, R>, ...rest: ArgsAnd<NoInfer<A>, CallOptions>): Promise<R>;
   /** Runs an exported mutation. Calls of it with the same `key` take effect once, and share a result. */
   mutation<A, R>(
     mutation: Declared<"mutation", A, R>,
-    ...rest: ArgsAnd<NoInfer<A>, { partition?: string; key?: string }>
+    ...rest: ArgsAnd<NoInfer<A>, CallOptions & { key?: string }>
   ): Promise<R>;
   /** Creates a partition, and returns false if it already exists. It needs `managesPartitions`. */
   createPartition(
@@ -540,15 +550,32 @@ export function action<A extends Fields = {}, R = unknown>(
 ): Action<InputOf<A>, R>;
 export function action<R>(handler: (ctx: Context, args: any) => R | Promise<R>): Action<any, R>;
 
+/** The context of an HTTP endpoint. */
+export interface EndpointContext extends Context {
+  /** The client's IP address, from `FLOWER_CLIENT_ADDRESS_HEADER` if that is set. */
+  readonly clientAddress: string | null;
+  /** The start of `request.url` that names this endpoint, without a slash at its end. */
+  readonly baseUrl: string;
+  /** Keeps the endpoint running after its response until the promise settles, within its `timeoutMs`. */
+  waitUntil(promise: Promise<unknown>): void;
+}
+
+export interface EndpointOptions extends RunOptions {
+  /** A further path, such as `/api` for partition `_`, or `/teams/{partition}/api`. */
+  path?: string;
+  /** Streams request bodies of up to this size, instead of receiving them first. */
+  maxBodyBytes?: number;
+}
+
 /** The function of an HTTP endpoint. */
-export type Handler = (ctx: Context, request: Request) => Response | Promise<Response>;
+export type Handler = (ctx: EndpointContext, request: Request) => Response | Promise<Response>;
 /** A declared HTTP endpoint; export it under its name. */
 export interface Endpoint {
   readonly handler: Handler;
 }
 
 /** Declares an HTTP endpoint at `/v1/p/PARTITION/http/NAME`. Anyone can call it. */
-export function endpoint(options: RunOptions, handler: Handler): Endpoint;
+export function endpoint(options: EndpointOptions, handler: Handler): Endpoint;
 export function endpoint(handler: Handler): Endpoint;
 
 /** A declared secret or variable. */

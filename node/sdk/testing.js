@@ -9,7 +9,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { createInterface } from "node:readline";
+import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
+import { pipeline } from "node:stream/promises";
 import { fileURLToPath } from "node:url";
 import { connect } from "./client/client.js";
 
@@ -45,13 +47,14 @@ class MockServer {
       const request = new Request(url, { method, headers, body: bytes.length > 0 ? bytes : null, signal: cancelled.signal });
       const response = await this.handler?.(request);
       if (response) {
-        const body = new Uint8Array(await response.arrayBuffer());
         // A response that came from a real fetch has been decoded, but keeps these headers.
         const stale = ["content-length", "content-encoding", "transfer-encoding"];
         response.headers.forEach((value, name) => {
           if (!stale.includes(name)) outgoing.appendHeader(name, value);
         });
-        outgoing.writeHead(response.status).end(body);
+        outgoing.writeHead(response.status).flushHeaders();
+        // A body that fails breaks the connection, and one that the application cancels is cancelled.
+        await pipeline(Readable.fromWeb(/** @type {import("node:stream/web").ReadableStream} */ (response.body ?? new Blob([]).stream())), outgoing).catch(() => {});
         return;
       }
     } catch (error) {

@@ -58,6 +58,11 @@ fn actions_and_endpoints_work_on_clusters() {
 }
 
 #[test]
+fn endpoints_stream_in_both_directions() {
+    node_test("streams.mjs");
+}
+
+#[test]
 fn retries_keep_steps_and_report_different_arguments() {
     node_test("retries.mjs");
 }

@@ -62,9 +62,23 @@ pub struct Action {
     /// The most jobs of it that run at once in a partition.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub concurrency: Option<u32>,
+    /// A further path of an endpoint, in which a segment `{partition}` stands for any partition.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// If set, an endpoint gets request bodies of up to this size as streams.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_body_bytes: Option<u64>,
 }
 
 impl Action {
+    /// Whether it has an option that needs [`crate::features::FeatureLevel::WORKFLOWS`].
+    pub(crate) fn has_workflow_options(&self) -> bool {
+        self.strict_retries
+            || self.concurrency.is_some()
+            || self.path.is_some()
+            || self.max_body_bytes.is_some()
+    }
+
     /// Its types and access rule, for the checks that it shares with mutations.
     pub fn signature(&self) -> Function {
         Function {

@@ -34,7 +34,9 @@ impl fmt::Display for FeatureLevel {
             Self::PARTITIONS => f.write_str(" (partitions and groups)"),
             Self::APPLICATIONS => f.write_str(" (access rules, staging and extended schemas)"),
             Self::TENANTS => f.write_str(" (tenant operations, actions, search and migrations)"),
-            Self::WORKFLOWS => f.write_str(" (job steps, files, expiry, mounts and text tokenizer 2)"),
+            Self::WORKFLOWS => {
+                f.write_str(" (job steps, files, expiry, mounts and text tokenizer 2)")
+            }
             _ => Ok(()),
         }
     }

@@ -48,7 +48,7 @@ impl Manifest {
             .flat_map(|table| table.indexes.values());
         let mut searches = indexes.filter_map(|index| index.search.as_ref());
         let mut actions = self.actions.values();
-        if actions.any(|action| action.strict_retries || action.concurrency.is_some())
+        if actions.any(crate::actions::Action::has_workflow_options)
             || searches.any(|search| search.version > 1)
             || self.tables.values().any(|table| table.expires.is_some())
         {

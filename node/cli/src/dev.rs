@@ -138,7 +138,9 @@ fn settings(
         ("peer-port", peer),
         ("admin-port", admin),
     ]);
-    let given = fixed.or_environment(&environment).or(defaults(host, app));
+    let given = fixed
+        .or_environment(&environment)
+        .or(defaults(host, app, port));
     let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
     let config = Config {
         dev: true,
@@ -148,7 +150,7 @@ fn settings(
 }
 
 /// The settings that the environment can override.
-fn defaults(host: &Host, app: &Path) -> [(&'static str, String); 9] {
+fn defaults(host: &Host, app: &Path, port: u16) -> [(&'static str, String); 10] {
     let cgroup = Cgroup::find(host);
     let limit = memory_limit(host, cgroup.as_ref()).map_or(MEMORY_BYTES, |(limit, _)| limit);
     [
@@ -160,6 +162,7 @@ fn defaults(host: &Host, app: &Path) -> [(&'static str, String); 9] {
         ("dev-secrets", "on".to_owned()),
         ("stop-grace-ms", "0".to_owned()),
         ("egress-allow", "127.0.0.0/8,::1".to_owned()),
+        ("public-url", format!("http://127.0.0.1:{port}")),
         ("app-env", env_file(app).display().to_string()),
     ]
 }

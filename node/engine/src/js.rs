@@ -32,6 +32,8 @@ pub use crate::{
     error::CallError,
     limits::{Cost, Deadline, Limits, Stamp},
 };
+#[doc(hidden)]
+pub use globals::multipart;
 use isolate::Inspection;
 pub use isolate::Isolate;
 

@@ -5,14 +5,18 @@ mod budget;
 mod calls;
 mod crypto;
 mod driver;
-pub(crate) mod fetch;
+pub(crate) mod endpoint;
+mod fetch;
 mod memory;
 mod own_heaps;
 mod passwords;
+mod pending;
 mod requests;
 mod restores;
 mod scheduled;
 mod steps;
+pub(crate) mod streams;
+pub(crate) mod wire;
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -44,8 +48,10 @@ use crate::{
 };
 use budget::Budget;
 use driver::Driver;
+use endpoint::{Link, Reply, Transport};
 use own_heaps::OwnHeaps;
-use requests::{Context, Pending};
+use pending::Pending;
+use requests::Context;
 use scheduled::Attempt;
 
 /// The header of a job's mutation that has the revision of the job's lease.
@@ -57,8 +63,12 @@ const DRAIN_POLL: Duration = Duration::from_millis(50);
 
 /// The client API, as actions use it.
 pub(crate) trait Gateway: Send + Sync {
-    /// Serves a request for a query, a mutation or a receipt, made by [`Caller::Action`].
+    /// Serves a request for a query, a mutation or a receipt, made by [`Caller::Action`] or by the
+    /// [`Caller`] among its extensions.
     fn call(&self, request: http::Request<Body>) -> Fut<'static, Response>;
+
+    /// Whether a token with these claims grants a partition.
+    fn grants(&self, claims: &str, partition: &Partition) -> bool;
 
     /// The claims of the user whose valid token is in an `Authorization` header, if it grants
     /// `partition`.
@@ -157,32 +167,40 @@ impl Actions {
         }
     }
 
-    /// Runs an action for a client. It continues if the client goes away.
-    pub async fn call(self: &Arc<Self>, invocation: Invocation) -> Result<String, Box<Problem>> {
+    /// Starts an action for a client, and returns its reply. It continues if the client goes away.
+    pub fn call(
+        self: &Arc<Self>,
+        invocation: Invocation,
+        transport: Transport,
+    ) -> Result<Fut<'static, Result<Reply, Box<Problem>>>, Box<Problem>> {
         let slot = self.budget.slot(&invocation.partition, false)?;
-        let (send, result) = tokio::sync::oneshot::channel();
+        let (send, reply) = tokio::sync::oneshot::channel();
+        let link = Arc::new(Link::new(transport, send));
+        let waiting = link.disconnected.clone().drop_guard();
         let (actions, name) = (self.clone(), invocation.name.clone());
         self.node.group.env.tasks.spawn_brief("action", async move {
-            let _ = send.send(actions.run(invocation, std::future::pending()).await);
+            let result = actions.run(invocation, &link, std::future::pending()).await;
+            link.reply(result.map(|json| Reply { json, body: None }));
             drop(slot);
         });
-        result.await.map_err(|_| stopping())?.map_err(
-            |Failed {
-                 mut problem,
-                 thrown,
-             }| {
-                if let Some(thrown) = thrown.filter(|_| self.node.group.settings.error_details) {
-                    problem.detail = format!("{name} failed: {}", thrown.trim_end());
+        let shows_details = self.node.group.settings.error_details;
+        Ok(Box::pin(async move {
+            let reply = reply.await;
+            waiting.disarm();
+            reply.map_err(|_| stopping())?.map_err(|mut failed| {
+                if let Some(thrown) = failed.thrown.filter(|_| shows_details) {
+                    failed.problem.detail = format!("{name} failed: {}", thrown.trim_end());
                 }
-                problem
-            },
-        )
+                failed.problem
+            })
+        }))
     }
 
     /// Runs an action until it ends or `abort` resolves, and reports it.
     async fn run(
         self: &Arc<Self>,
         mut call: Invocation,
+        link: &Arc<Link>,
         abort: impl Future<Output = Box<Problem>>,
     ) -> Result<String, Failed> {
         let (group, mut report) = (&self.node.group, Report::default());
@@ -190,15 +208,16 @@ impl Actions {
         let call = Arc::new(call);
         let result = tokio::select! {
             biased;
-            result = self.execute(&call, input, &mut report) => result,
+            result = self.execute(&call, link, input, &mut report) => result,
             problem = abort => Err(problem.into()),
             () = group.env.tasks.stopping() => Err(stopping().into()),
         };
+        let result = result.map_err(|failed| link.explain(failed));
         let problem = match &result {
             Err(failed) => Some((*failed.problem).clone()),
             Ok(response) => call
                 .endpoint
-                .then(|| fetch::server_error(response))
+                .then(|| endpoint::server_error(response))
                 .flatten(),
         };
         report.thrown = result
@@ -250,6 +269,7 @@ impl Actions {
     async fn execute(
         self: &Arc<Self>,
         call: &Arc<Invocation>,
+        link: &Arc<Link>,
         input: String,
         report: &mut Report,
     ) -> Result<String, Failed> {
@@ -276,6 +296,9 @@ impl Actions {
         if let Some(job) = &call.job {
             run.resume_job(job.idempotency_key(call).as_deref(), &job.steps);
         }
+        if let Some(url) = &group.options.app.public_url {
+            run.set_public_url(&url.origin().ascii_serialization());
+        }
         report.declared = true;
         let (steps_bytes, clock) = (
             call.job.as_ref().map(Attempt::steps_bytes),
@@ -287,7 +310,14 @@ impl Actions {
         drop((input, variables));
         let deadline = group.now() + Duration::from_millis(declared.timeout_ms);
         let _input = memory.reserve(bytes).await?;
-        let context = Context::new(self, call, &declared, run.redactor(), memory, deadline)?;
+        let context = Context::new(
+            self,
+            (call, link),
+            &declared,
+            run.redactor(),
+            memory,
+            deadline,
+        )?;
         let context = Arc::new(context);
         let mut pending = Pending::new(context.clone());
         let steps = async {
@@ -299,7 +329,7 @@ impl Actions {
         report.console.extend(pending.take_warnings());
         match ended {
             Some(Ok(response)) if call.endpoint => {
-                self.fetcher.check_response(&call.name, response)
+                endpoint::check_response(&self.fetcher, &call.name, response)
             }
             Some(result) => result.map_err(variables::classify),
             None => Err(timed_out(&call.name, declared.timeout_ms, pending.awaited()).into()),

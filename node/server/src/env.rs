@@ -28,7 +28,7 @@ use std::{
 use flower_store::Disk;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-pub use external::{External, ResponseBody, VariableValues};
+pub use external::{External, RequestBody, ResponseBody, VariableValues};
 pub use probe::{NoProbe, Probe};
 pub use real::{RealClock, RealLanes, RealNet};
 pub use seeds::SeedTree;

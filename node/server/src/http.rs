@@ -16,6 +16,7 @@ mod connection_table;
 mod console;
 mod cors;
 mod endpoints;
+mod envelope;
 mod explain;
 mod exports;
 mod fork;
@@ -25,6 +26,7 @@ mod hop;
 mod jobs;
 mod logs;
 mod migrations;
+mod mounts;
 mod mutation;
 mod names;
 mod pages;
@@ -196,8 +198,8 @@ impl Front {
                 }
                 Some(_) => {}
                 // Never on the admin port, which is the console's origin.
-                None if endpoints::is_endpoint(request.uri().path()) => {
-                    return Box::pin(endpoints::serve(front.clone(), request, peer));
+                None if let Some(route) = endpoints::route(&front, request.uri().path()) => {
+                    return Box::pin(endpoints::serve(front.clone(), route, request, peer));
                 }
                 None => front.note_source(&mut request, peer),
             }

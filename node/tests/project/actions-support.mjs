@@ -25,7 +25,8 @@ export async function mockService(t) {
   const [routes, log] = [new Map(), []];
   const server = createServer(async (request, response) => {
     const { url: path, method, headers } = request;
-    const received = { path, method, headers, body: await text(request), response };
+    const received = { path, method, headers, body: await text(request).catch(() => null), response };
+    if (received.body === null) return;
     log.push(received);
     routes.get(path)?.(response, received);
   });

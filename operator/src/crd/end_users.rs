@@ -37,6 +37,13 @@ pub struct EndUsers {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 16))]
     pub client_address_hops: Option<i32>,
+    /// The origin at which clients reach the cluster, such as `https://example.com`, for the URLs that actions see.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 300),
+        regex(pattern = r"^https?://[a-z0-9.-]+(:[0-9]{1,5})?/?$")
+    )]
+    pub public_url: Option<String>,
 }
 
 fn yes() -> bool {

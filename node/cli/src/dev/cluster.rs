@@ -29,7 +29,13 @@ pub(super) async fn session(
     check_ports(config.ports.client..=nodes[nodes.len() - 1].ports.admin)?;
     let mut signals = Signals::new().map_err(|e| e.to_string())?;
     layout.save(&config.data)?;
-    let start = |node| Process::start(node, (&config.data, &args.app), reporter);
+    let start = |node| {
+        Process::start(
+            node,
+            (&config.data, &args.app, config.ports.client),
+            reporter,
+        )
+    };
     let mut processes = nodes.iter().map(start).collect::<Result<Vec<_>, _>>()?;
     let work = async {
         form::cluster(&nodes).await.map_err(|e| format!("{e:#}"))?;
@@ -39,7 +45,7 @@ pub(super) async fn session(
     };
     let result = tokio::select! {
         result = work => result,
-        Err(why) = try_join_all(processes.iter_mut().map(|process| process.supervise((&config.data, &args.app), reporter))) => Err(why),
+        Err(why) = try_join_all(processes.iter_mut().map(|process| process.supervise((&config.data, &args.app, config.ports.client), reporter))) => Err(why),
         _ = signals.next() => Ok(()),
     };
     reporter.stopping();
@@ -47,8 +53,8 @@ pub(super) async fn session(
     result
 }
 
-/// The data directory and the application.
-type Paths<'a> = (&'a Path, &'a Path);
+/// The data directory, the application, and the client port of the first node.
+type Shared<'a> = (&'a Path, &'a Path, u16);
 
 struct Process<'a> {
     node: &'a Node,
@@ -56,8 +62,8 @@ struct Process<'a> {
 }
 
 impl<'a> Process<'a> {
-    fn start(node: &'a Node, paths: Paths, reporter: &Reporter) -> Result<Self, String> {
-        let child = command(node, paths).and_then(|mut command| command.spawn());
+    fn start(node: &'a Node, shared: Shared, reporter: &Reporter) -> Result<Self, String> {
+        let child = command(node, shared).and_then(|mut command| command.spawn());
         let child = child.map_err(|e| format!("cannot start node {}: {e}", node.name))?;
         reporter.node(node, child.id().unwrap_or_default());
         Ok(Self { node, child })
@@ -66,7 +72,7 @@ impl<'a> Process<'a> {
     /// Restarts the node when it is killed or stopped, and fails when it exits with an error.
     async fn supervise(
         &mut self,
-        paths: Paths<'_>,
+        shared: Shared<'_>,
         reporter: &Reporter,
     ) -> Result<Infallible, String> {
         loop {
@@ -76,7 +82,7 @@ impl<'a> Process<'a> {
             }
             reporter.exited(self.node, status);
             tokio::time::sleep(RESTART_DELAY).await;
-            *self = Self::start(self.node, paths, reporter)?;
+            *self = Self::start(self.node, shared, reporter)?;
         }
     }
 
@@ -94,7 +100,10 @@ impl<'a> Process<'a> {
     }
 }
 
-fn command(Node { name, group, ports }: &Node, (data, app): Paths) -> std::io::Result<Command> {
+fn command(
+    Node { name, group, ports }: &Node,
+    (data, app, port): Shared,
+) -> std::io::Result<Command> {
     let mut command = Command::new(std::env::current_exe()?);
     command
         .args(["serve", "--listen=127.0.0.1", "--name", name, "--data"])
@@ -111,7 +120,7 @@ fn command(Node { name, group, ports }: &Node, (data, app): Paths) -> std::io::R
     for variable in NOT_HERE {
         command.env_remove(variable);
     }
-    for (flag, value) in defaults(&Host::default(), app) {
+    for (flag, value) in defaults(&Host::default(), app, port) {
         let variable = format!("FLOWER_{}", flag.replace('-', "_").to_uppercase());
         if std::env::var_os(&variable).is_none_or(|given| given.is_empty()) {
             command.env(variable, value);

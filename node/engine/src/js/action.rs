@@ -20,6 +20,8 @@ use crate::{CallError, Limits};
 
 /// The size limit of a variable or a secret.
 pub const MAX_VALUE_BYTES: usize = 16 << 10;
+/// The memory that an event takes besides its text. It matters for the many small ones of a stream.
+const EVENT_OVERHEAD: usize = 96;
 
 /// The inputs of an action.
 pub struct Start<'a> {
@@ -52,12 +54,13 @@ pub struct Run {
     pub(super) signature: Function,
     pub(super) endpoint: bool,
     pub(super) entropy: [u8; 32],
-    /// Each with its time. The first starts the action.
+    /// Each with its time, without the forgotten ones. The first starts the action.
     pub(super) events: Vec<(u64, String)>,
     /// The number of events that it has handled.
     pub(super) delivered: usize,
-    /// The number of events whose text has been freed.
-    forgotten: usize,
+    /// The number of events that have been freed.
+    pub(super) forgotten: usize,
+    pub(super) is_low_on_gas: bool,
     /// A hash of the effects so far, which a replay must reproduce.
     pub(super) effects: u64,
     /// The number of console lines that have been emitted.
@@ -159,6 +162,7 @@ impl Run {
             events: vec![(start.now_ms, event)],
             delivered: 0,
             forgotten: 0,
+            is_low_on_gas: false,
             effects: 0,
             lines: 0,
             redactor: Redactor::new(secrets.map(|(_, value)| value)),
@@ -173,6 +177,12 @@ impl Run {
         start.insert_str(1, &format!("\"stored\":{stored},"));
     }
 
+    /// Gives the action the origin at which clients reach the cluster. Call it before the first step.
+    pub fn set_public_url(&mut self, origin: &str) {
+        let (_, start) = &mut self.events[0];
+        start.insert_str(1, &format!("\"publicUrl\":{},", json!(origin)));
+    }
+
     /// Adds the outcome of a request: a value, or an error with a `name` and a `message`. Returns
     /// the number of bytes that this retains.
     pub fn settle(&mut self, id: u64, outcome: Result<Value, Value>, now_ms: u64) -> usize {
@@ -180,8 +190,9 @@ impl Run {
             Ok(value) => json!({ "id": id, "value": value }),
             Err(error) => json!({ "id": id, "error": error }),
         };
-        let event = event.to_string();
-        let bytes = event.len();
+        let mut event = event.to_string();
+        event.shrink_to_fit();
+        let bytes = event.len() + EVENT_OVERHEAD;
         self.events.push((now_ms, event));
         bytes
     }
@@ -189,15 +200,18 @@ impl Run {
     /// Frees the events that the action has handled. From now on, it can continue only in the
     /// isolate of its last step, and only if that runs nothing else.
     pub fn forget_events(&mut self) {
-        for (_, event) in &mut self.events[self.forgotten..self.delivered] {
-            *event = String::new();
-        }
+        self.events.drain(..self.delivered - self.forgotten);
         self.forgotten = self.delivered;
     }
 
     /// Whether it still has all of its events.
     pub fn is_replayable(&self) -> bool {
         self.forgotten == 0
+    }
+
+    /// Whether it has used half of its gas.
+    pub fn is_low_on_gas(&self) -> bool {
+        self.is_low_on_gas
     }
 
     /// Removes this action's secrets from text.

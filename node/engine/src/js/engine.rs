@@ -134,9 +134,8 @@ impl Drop for Engine {
 }
 
 impl Engine {
-    /// A fresh context that has the SDK and the globals that `source` needs. Does not run `source`.
-    pub fn new(meter: &Rc<Meter>, slot: &Slot, source: &str) -> Result<Self, BundleError> {
-        let globals = Globals::of(source);
+    /// A fresh context that has the SDK and these globals.
+    pub fn new(meter: &Rc<Meter>, slot: &Slot, globals: Globals) -> Result<Self, BundleError> {
         let fail =
             |error: Error| BundleError::one(format!("the JavaScript engine failed: {error}"));
         let blocks = Blocks::new(Rc::clone(meter));

@@ -5,6 +5,7 @@
 //! the global object, and naming that installs every group. Installing before the bundle runs,
 //! rather than on first use, keeps a call's gas independent of earlier calls.
 
+pub mod multipart;
 mod native;
 
 use std::rc::Rc;
@@ -20,20 +21,30 @@ use super::{
 };
 pub(super) use native::Random;
 
-const BINARY: u8 = 1;
-const PROXY: u8 = 2;
-const URL: u8 = 4;
-const TEXT: u8 = 8;
-const CLONE: u8 = 16;
-const CRYPTO: u8 = 32;
+const BINARY: u16 = 1;
+const PROXY: u16 = 2;
+const URL: u16 = 4;
+const TEXT: u16 = 8;
+const CLONE: u16 = 16;
+const CRYPTO: u16 = 32;
 /// Includes `DOMException`.
-const BASE64: u8 = 64;
+const BASE64: u16 = 64;
 
 /// `fetch`, timers and `crypto.subtle`. Libraries test for these, so only a bundle that declares
 /// actions has them.
-const ACTIONS: u8 = 128;
+const ACTIONS: u16 = 128;
+/// Streams, blobs and forms. A body leads to them without a name, so the isolates of actions always
+/// have them. The others need them only if the bundle might use them while it loads.
+const STREAMS: u16 = 256;
 
-const SCRIPTS: [(u8, &str, &str); 12] = [
+/// The unchanged package, in a function that gives it somewhere to put its exports.
+const STREAMS_PACKAGE: &str = concat!(
+    "({ actions }) => { const exports = (actions.streams = {}), module = {};",
+    include_str!("../../vendor/web-streams-polyfill/ponyfill.js"),
+    "\n}"
+);
+
+const SCRIPTS: &[(u16, &str, &str)] = &[
     (BINARY, "binary.js", include_str!("globals/binary.js")),
     (PROXY, "proxy.js", include_str!("globals/proxy.js")),
     (URL, "url.js", include_str!("globals/url.js")),
@@ -41,10 +52,24 @@ const SCRIPTS: [(u8, &str, &str); 12] = [
     (CLONE, "clone.js", include_str!("globals/clone.js")),
     (CRYPTO, "crypto.js", include_str!("globals/crypto.js")),
     (BASE64, "base64.js", include_str!("globals/base64.js")),
+    (
+        ACTIONS,
+        "interfaces.js",
+        include_str!("globals/interfaces.js"),
+    ),
+    (ACTIONS, "requests.js", include_str!("globals/requests.js")),
     (ACTIONS, "events.js", include_str!("globals/events.js")),
+    (STREAMS, "web-streams-polyfill.js", STREAMS_PACKAGE),
+    (STREAMS, "streams.js", include_str!("globals/streams.js")),
+    (STREAMS, "codecs.js", include_str!("globals/codecs.js")),
+    (STREAMS, "blob.js", include_str!("globals/blob.js")),
+    (STREAMS, "form.js", include_str!("globals/form.js")),
+    (ACTIONS, "headers.js", include_str!("globals/headers.js")),
+    (ACTIONS, "body.js", include_str!("globals/body.js")),
     (ACTIONS, "fetch.js", include_str!("globals/fetch.js")),
     (ACTIONS, "subtle.js", include_str!("globals/subtle.js")),
     (ACTIONS, "actions.js", include_str!("globals/actions.js")),
+    (ACTIONS, "endpoint.js", include_str!("globals/endpoint.js")),
     (
         ACTIONS,
         "passwords.js",
@@ -53,9 +78,9 @@ const SCRIPTS: [(u8, &str, &str); 12] = [
 ];
 
 /// The groups that a word of the bundle requires.
-fn required_by(word: &str) -> u8 {
+fn required_by(word: &str) -> u16 {
     match word {
-        "globalThis" | "self" => !ACTIONS,
+        "globalThis" | "self" => !(ACTIONS | STREAMS),
         "ArrayBuffer" | "DataView" | "Int8Array" | "Uint8Array" | "Uint8ClampedArray"
         | "Int16Array" | "Uint16Array" | "Int32Array" | "Uint32Array" | "BigInt64Array"
         | "BigUint64Array" | "Float16Array" | "Float32Array" | "Float64Array" => BINARY,
@@ -65,6 +90,17 @@ fn required_by(word: &str) -> u8 {
         "structuredClone" => CLONE | BINARY | BASE64,
         "crypto" => CRYPTO | BINARY | BASE64,
         "atob" | "btoa" | "DOMException" => BASE64,
+        "ReadableStream"
+        | "WritableStream"
+        | "TransformStream"
+        | "TextEncoderStream"
+        | "TextDecoderStream"
+        | "DecompressionStream"
+        | "CountQueuingStrategy"
+        | "ByteLengthQueuingStrategy"
+        | "Blob"
+        | "File"
+        | "FormData" => STREAMS,
         _ => 0,
     }
 }
@@ -90,7 +126,7 @@ fn declares_actions(code: &str) -> bool {
 
 /// The optional globals of one isolate.
 pub(super) struct Globals {
-    groups: u8,
+    groups: u16,
     pub random: Random,
 }
 
@@ -98,9 +134,19 @@ impl Globals {
     pub fn of(bundle: &str) -> Self {
         let code = source_map::split(bundle).0;
         let words = code.split(|c| !is_word(c));
-        let least = if declares_actions(code) { u8::MAX } else { 0 };
+        let named = words.fold(0, |groups, word| groups | required_by(word));
         Self {
-            groups: words.fold(least, |groups, word| groups | required_by(word)),
+            groups: match declares_actions(code) {
+                true => named | !STREAMS,
+                false => named & !STREAMS,
+            },
+            random: Random::default(),
+        }
+    }
+
+    pub fn all() -> Self {
+        Self {
+            groups: u16::MAX,
             random: Random::default(),
         }
     }
@@ -113,7 +159,7 @@ impl Globals {
         meter: &Rc<Meter>,
         slot: &Slot,
     ) -> Result<(Vec<Function<'js>>, Option<Object<'js>>), Error> {
-        let (raw, has) = (ctx.as_raw().as_ptr(), |group: u8| self.groups & group != 0);
+        let (raw, has) = (ctx.as_raw().as_ptr(), |group: u16| self.groups & group != 0);
         // SAFETY: the context is live, and each intrinsic is added at most once.
         let failed = unsafe {
             (has(BINARY) && qjs::JS_AddIntrinsicTypedArrays(raw) < 0)

@@ -16,6 +16,7 @@ use super::{
     BundleError, Cost, Deadline, Evaluated, Limits, Stamp,
     calls::{self, Failure},
     engine::{Engine, Outcome},
+    globals::Globals,
     host::{Running, Slot},
     meter::Meter,
 };
@@ -72,11 +73,28 @@ impl Isolate {
     /// # Errors
     /// When the bundle does not load under these limits.
     pub fn new(deployment: Arc<Deployment>, limits: &Limits) -> Result<Self, BundleError> {
+        let globals = Globals::of(&deployment.source);
+        Self::with_globals(deployment, limits, globals)
+    }
+
+    /// Like [`Self::new`], with the streams that any action can get from a body.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn for_actions(deployment: Arc<Deployment>, limits: &Limits) -> Result<Self, BundleError> {
+        Self::with_globals(deployment, limits, Globals::all())
+    }
+
+    fn with_globals(
+        deployment: Arc<Deployment>,
+        limits: &Limits,
+        globals: Globals,
+    ) -> Result<Self, BundleError> {
         let meter = Rc::new(Meter::new(limits));
         let slot: Slot = Rc::new(RefCell::new(None));
         meter.begin(limits, &Deadline::never());
         meter.source.set(&deployment.source);
-        let engine = Engine::new(&meter, &slot, &deployment.source)?;
+        let engine = Engine::new(&meter, &slot, globals)?;
         engine.load(&deployment.source)?;
         engine.serve(&deployment.manifest)?;
         engine.save();

@@ -110,6 +110,11 @@ impl Meter {
         *self.deadline.borrow_mut() = deadline.clone();
     }
 
+    /// Whether the evaluation has used half of its gas.
+    pub fn is_half_spent(&self) -> bool {
+        self.operations.get() / OPERATIONS > self.limits.borrow().gas / 2
+    }
+
     /// Gives an evaluation its full gas again.
     pub fn renew_gas(&self) {
         self.operations.set(0);

@@ -9,6 +9,7 @@ use std::{
 use axum::body::Body;
 use bytes::Bytes;
 use flower_api::{
+    access::{Caller, forbidden},
     actions::DIFFERENT_ARGUMENTS,
     wire::{Outcome, Problem, code, header},
 };
@@ -26,6 +27,7 @@ use crate::net::{otlp, problem::malformed};
 const PATIENCE: Duration = Duration::from_secs(15);
 /// The number of times that a mutation runs under one key if it keeps ending in a declared fault.
 const MAX_FAULTS: usize = 100;
+const MAX_CLAIMS_BYTES: usize = 8 << 10;
 const FIRST_PAUSE: Duration = Duration::from_millis(20);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
@@ -38,6 +40,19 @@ pub(super) struct Call {
     pub args: String,
     partition: Option<String>,
     pub key: Option<String>,
+    /// The end user to call it as, so that its access rule applies.
+    user: Option<EndUser>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct EndUser {
+    /// `None` for an anonymous caller.
+    id: Option<String>,
+    /// JSON.
+    claims: String,
+    /// Whether the claims are those of a token, which grants only some partitions.
+    has_token: bool,
 }
 
 impl Call {
@@ -46,29 +61,51 @@ impl Call {
         let job = action.job.as_ref().map(|job| &job.id);
         job.or(self.key.as_ref())?;
         let from = (action.partition.name(), &action.name, &action.subject, job);
-        let identity = json!([
+        let mut identity = json!([
             from,
             self.partition.as_deref().unwrap_or(from.0),
             self.name,
             self.key
         ]);
+        if let Some(user) = &self.user {
+            identity = json!([identity, user.id]);
+        }
         Some(hex::encode(&Sha256::digest(identity.to_string())[..16]))
     }
 
     fn partition(&self, context: &Context) -> Result<Partition> {
-        match &self.partition {
+        let partition = match &self.partition {
             Some(name) if name != context.call.partition.name() => {
                 context.check_grant()?;
-                Partition::new(name).map_err(malformed)
+                Partition::new(name).map_err(malformed)?
             }
-            _ => Ok(context.call.partition.clone()),
+            _ => context.call.partition.clone(),
+        };
+        match &self.user {
+            Some(user) if user.claims.len() > MAX_CLAIMS_BYTES => Err(malformed(format!(
+                "the claims of the user exceed {MAX_CLAIMS_BYTES} bytes"
+            ))),
+            Some(user)
+                if user.has_token && !context.actions.gateway.grants(&user.claims, &partition) =>
+            {
+                let why = format!("the user's token does not grant partition '{partition}'");
+                Err(Box::new(forbidden(why)))
+            }
+            _ => Ok(partition),
         }
+    }
+
+    fn caller(&self) -> Option<Caller> {
+        self.user.as_ref().map(|user| match user.id {
+            Some(_) => Caller::User(user.claims.as_str().into()),
+            None => Caller::Anonymous,
+        })
     }
 }
 
 pub(super) async fn query(context: &Context, call: Call) -> Result<String> {
     let path = format!("/v1/p/{}/q/{}", call.partition(context)?, call.name);
-    let (sender, headers) = (Sender::of(context), [(header::READ, "fresh")]);
+    let (sender, headers) = (Sender::of(context, &call), [(header::READ, "fresh")]);
     let result = sender.send(&path, &headers, Some(call.args.into())).await;
     // The read has brought this node up to date.
     context.check_partition().and(result)
@@ -83,7 +120,7 @@ pub(super) async fn mutation(
     context: &Context,
     call: Call,
 ) -> std::result::Result<Result<String>, Failed> {
-    let (sender, group) = (Sender::of(context), &context.actions.node.group);
+    let (sender, group) = (Sender::of(context, &call), &context.actions.node.group);
     let partition = match call.partition(context) {
         Ok(partition) => partition,
         Err(problem) => return Ok(Err(problem)),
@@ -202,6 +239,7 @@ impl Actions {
         Sender {
             actions: self,
             context: None,
+            caller: None,
             replayed: AtomicBool::new(false),
         }
     }
@@ -212,14 +250,17 @@ pub(super) struct Sender<'a> {
     actions: &'a Actions,
     /// The action on whose behalf it sends.
     context: Option<&'a Context>,
+    /// The end user whom it calls functions as.
+    caller: Option<Caller>,
     /// Whether the last response came from a receipt.
     replayed: AtomicBool,
 }
 
 impl<'a> Sender<'a> {
-    fn of(context: &'a Context) -> Self {
+    fn of(context: &'a Context, call: &Call) -> Self {
         Self {
             context: Some(context),
+            caller: call.caller(),
             ..context.actions.sender()
         }
     }
@@ -292,6 +333,10 @@ impl<'a> Sender<'a> {
             let state = scope.and_then(LogScope::trace_state);
             for (name, value) in otlp::headers(scope.and_then(LogScope::trace), state) {
                 request = request.header(name, value);
+            }
+            // Receipts are the action's own.
+            if let Some(caller) = self.caller.clone().filter(|_| body.is_some()) {
+                request = request.extension(caller);
             }
             let request = request.body(Body::from(body.clone().unwrap_or_default()));
             match self

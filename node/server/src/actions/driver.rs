@@ -18,11 +18,7 @@ use flower_engine::{
 };
 use futures::FutureExt;
 
-use super::{
-    broken,
-    own_heaps::OwnHeap,
-    requests::{Context, Pending},
-};
+use super::{broken, own_heaps::OwnHeap, pending::Pending, requests::Context};
 use crate::{
     env::Mono,
     workers::{Assignment, Isolates, Placement, Report, StepRequest, Ticket},
@@ -105,7 +101,8 @@ impl<'a> Driver<'a> {
                 settled = pending.next().now_or_never().flatten();
             }
             if self.own_heap.is_none() {
-                self.own_heap = self.reserve_heap().await;
+                let needs_gas = pending.has_streamed() && run.is_low_on_gas();
+                self.own_heap = self.reserve_heap(needs_gas).await;
             }
         }
     }
@@ -139,10 +136,10 @@ impl<'a> Driver<'a> {
         Ok((run, step))
     }
 
-    /// A heap of its own, if the action drops most of what it receives, or if its responses would
-    /// soon not fit. In that case it waits for one: a job as long as it takes, and a client's call
-    /// for half of its remaining time, since it may be about to end.
-    async fn reserve_heap(&mut self) -> Option<OwnHeap> {
+    /// A heap of its own, if the action needs its gas renewed, drops most of what it receives, or if
+    /// its responses would soon not fit. In that case it waits for one: a job as long as it takes, and
+    /// a client's call for half of its remaining time, since it may be about to end.
+    async fn reserve_heap(&mut self, needs_gas: bool) -> Option<OwnHeap> {
         let Context {
             actions,
             call,
@@ -151,14 +148,14 @@ impl<'a> Driver<'a> {
         } = self.context;
         let plan = actions.plan();
         let received = self.handled_bytes + self.new_bytes;
-        if received < plan.data_bytes / LARGE_PART {
+        if received < plan.data_bytes / LARGE_PART && !needs_gas {
             return None;
         }
         let growth = self.heap_bytes.saturating_sub(self.first_heap_bytes);
         let drops_responses = self.handled_bytes >= self.heap_bytes.max(2 * growth);
         loop {
             let is_cramped = !memory.has_room(self.expected_bytes() as usize);
-            if !drops_responses && !is_cramped {
+            if !needs_gas && !drops_responses && !is_cramped {
                 return None;
             }
             let limit = plan.own_heaps_bytes;

@@ -1,132 +1,35 @@
 //! The `fetch` of actions: redirects, limits and decoding, on top of the single requests that
 //! [`External`] sends.
 
-mod encoding;
 mod integrity;
 
 use std::sync::Arc;
 
-use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
-use flower_api::wire::Problem;
-use flower_engine::js::action::Failed;
-use futures::TryStreamExt;
-use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
+use futures::{StreamExt, TryStreamExt};
+use http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use reqwest::Url;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    broken,
-    memory::Reservation,
     requests::{Context, Outcome},
+    streams::{self, Coding, Source},
+    wire::{WireBody, WireHeaders, from_wire, stated_length, to_wire},
 };
 use crate::{
     config::AppOptions,
-    env::{External, ResponseBody},
+    env::{External, RequestBody, ResponseBody},
     net::otlp::{self, SpanKind},
 };
 use integrity::Integrity;
 
 const MAX_REDIRECTS: usize = 10;
-/// Headers about one connection or its framing, which an application cannot set.
-const HOP_BY_HOP: [&str; 8] = [
-    "connection",
-    "content-length",
-    "host",
-    "keep-alive",
-    "te",
-    "trailer",
-    "transfer-encoding",
-    "upgrade",
-];
-
-/// A body as JavaScript exchanges it.
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) enum WireBody {
-    Text(String),
-    Base64(String),
-}
-
-impl WireBody {
-    /// `None` for an empty body. Its JSON is at most twice as large as the bytes.
-    pub fn of(bytes: &[u8]) -> Option<Self> {
-        let is_plain = |text: &&str| {
-            text.bytes()
-                .all(|byte| byte >= b' ' || b"\t\n\r".contains(&byte))
-        };
-        Some(match str::from_utf8(bytes).ok().filter(is_plain) {
-            Some("") => return None,
-            Some(text) => Self::Text(text.to_owned()),
-            None => Self::Base64(STANDARD.encode(bytes)),
-        })
-    }
-
-    pub fn into_bytes(self) -> Bytes {
-        match self {
-            Self::Text(text) => text.into(),
-            Self::Base64(text) => STANDARD.decode(text).unwrap_or_default().into(),
-        }
-    }
-}
-
-/// Headers as JavaScript exchanges them: each character stands for one byte.
-pub(crate) type WireHeaders = Vec<(String, String)>;
-
-pub(crate) fn to_wire(headers: &HeaderMap) -> WireHeaders {
-    let text = |value: &HeaderValue| value.as_bytes().iter().copied().map(char::from).collect();
-    headers
-        .iter()
-        .map(|(name, value)| (name.to_string(), text(value)))
-        .collect()
-}
-
-/// `None` if a header is invalid or there are too many.
-pub(crate) fn from_wire(wire: WireHeaders) -> Option<HeaderMap> {
-    let mut headers = HeaderMap::new();
-    for (name, value) in wire
-        .into_iter()
-        .filter(|(name, _)| !HOP_BY_HOP.contains(&&**name))
-    {
-        let bytes = value
-            .chars()
-            .map(|c| u8::try_from(c).ok())
-            .collect::<Option<Vec<_>>>()?;
-        let (name, value) = (
-            HeaderName::try_from(name).ok()?,
-            HeaderValue::from_bytes(&bytes).ok()?,
-        );
-        headers.try_append(name, value).ok()?;
-    }
-    Some(headers)
-}
-
-/// The response of an endpoint.
-#[derive(Deserialize)]
-pub(crate) struct Response {
-    pub status: u16,
-    pub headers: WireHeaders,
-    pub body: Option<WireBody>,
-}
-
-/// The failure to report for an endpoint's response, if its status is that of a server error.
-pub(super) fn server_error(response: &str) -> Option<Problem> {
-    #[derive(Deserialize)]
-    struct Head {
-        status: u16,
-    }
-    let Head { status } = serde_json::from_str(response).ok()?;
-    let detail = || format!("the endpoint responded with status {status}");
-    (status >= 500).then(|| {
-        Problem::new(
-            status,
-            &format!("status-{status}"),
-            "Server error",
-            detail(),
-        )
-    })
-}
+/// A body that states at most this length is received with its head, which frees its connection.
+const SMALL_BYTES: u64 = 64 << 10;
+/// While an action has this many unread bodies, each of which holds a connection, further ones are
+/// received with their heads too.
+const MAX_UNREAD: usize = 32;
 
 #[derive(Deserialize)]
 pub(super) struct Request {
@@ -143,57 +46,8 @@ struct Outgoing {
     method: Method,
     url: Url,
     headers: HeaderMap,
-    body: Bytes,
-}
-
-/// A response body that counts against the body limit and the memory of actions.
-struct Buffer<'a> {
-    context: &'a Context,
-    bytes: Vec<u8>,
-    memory: Vec<Reservation>,
-}
-
-impl<'a> Buffer<'a> {
-    fn new(context: &'a Context) -> Self {
-        Self {
-            context,
-            bytes: Vec::new(),
-            memory: Vec::new(),
-        }
-    }
-
-    fn push(
-        &mut self,
-        chunk: &[u8],
-        reserved: Result<Reservation, Box<Problem>>,
-    ) -> Result<(), String> {
-        let fetcher = &self.context.actions.fetcher;
-        if self.bytes.len() + chunk.len() > fetcher.body_bytes {
-            return Err(fetcher.too_large("the response body"));
-        }
-        self.memory
-            .push(reserved.map_err(|problem| problem.detail)?);
-        self.bytes.extend_from_slice(chunk);
-        Ok(())
-    }
-
-    /// Decodes the body, and removes the headers that described its encoded form. An endpoint can
-    /// then return the response as it is.
-    fn decoded(mut self, headers: &mut HeaderMap) -> Result<Self, String> {
-        if self.bytes.is_empty() {
-            return Ok(self);
-        }
-        for coding in encoding::codings(headers)? {
-            let mut decoded = Self::new(self.context);
-            coding.decode(&self.bytes, |chunk| {
-                decoded.push(chunk, self.context.memory.reserve_now(chunk.len()))
-            })?;
-            self = decoded;
-            headers.remove(header::CONTENT_ENCODING);
-            headers.remove(header::CONTENT_LENGTH);
-        }
-        Ok(self)
-    }
+    /// `None` once a stream has been sent.
+    body: Option<RequestBody>,
 }
 
 pub(super) struct Fetcher {
@@ -211,38 +65,18 @@ impl Fetcher {
         }
     }
 
-    fn too_large(&self, what: &str) -> String {
-        format!(
-            "{what} exceeds {} bytes (FLOWER_LIMIT_ACTION_BODY)",
-            self.body_bytes
-        )
-    }
-
-    /// Passes on the JSON of an endpoint's response if it is within the limits.
-    pub fn check_response(&self, name: &str, json: String) -> Result<String, Failed> {
-        let response: Response = serde_json::from_str(&json)
-            .map_err(|_| broken(name, "its response is invalid".into()))?;
-        let head: usize = response
-            .headers
-            .iter()
-            .map(|(name, value)| name.len() + value.len() + 4)
-            .sum();
-        if response
-            .body
-            .is_some_and(|body| body.into_bytes().len() > self.body_bytes)
-        {
-            return Err(broken(name, self.too_large("the body of its response")));
-        }
-        match head > 32 << 10 {
-            true => Err(broken(
-                name,
-                "the headers of its response exceed 32 KiB".into(),
+    /// Fails if a body is too large to be held whole.
+    pub fn check_size(&self, what: &str, bytes: usize) -> Result<(), String> {
+        match bytes > self.body_bytes {
+            true => Err(format!(
+                "{what} exceeds {} bytes (FLOWER_LIMIT_ACTION_BODY); stream it",
+                self.body_bytes
             )),
-            false => Ok(json),
+            false => Ok(()),
         }
     }
 
-    async fn send(&self, outgoing: &Outgoing) -> Result<http::Response<ResponseBody>, String> {
+    async fn send(&self, outgoing: &mut Outgoing) -> Result<http::Response<ResponseBody>, String> {
         let url = &outgoing.url;
         if !matches!(url.scheme(), "http" | "https")
             || !url.username().is_empty()
@@ -251,16 +85,22 @@ impl Fetcher {
             return Err("the URL must be http or https, without a user name or password".into());
         }
         let mut headers = outgoing.headers.clone();
-        if matches!(outgoing.method, Method::POST | Method::PUT) && outgoing.body.is_empty() {
-            // As the Fetch standard requires; some servers respond with 411 otherwise.
-            headers.insert(header::CONTENT_LENGTH, HeaderValue::from(0));
-        }
+        let body = match &outgoing.body {
+            Some(RequestBody::Whole(bytes)) => {
+                if matches!(outgoing.method, Method::POST | Method::PUT) && bytes.is_empty() {
+                    // As the Fetch standard requires; some servers respond with 411 otherwise.
+                    headers.insert(header::CONTENT_LENGTH, HeaderValue::from(0));
+                }
+                RequestBody::Whole(bytes.clone())
+            }
+            _ => (outgoing.body.take()).ok_or("a redirect cannot repeat a streamed body")?,
+        };
         if self.mock.is_some() {
             let original = HeaderValue::try_from(url.as_str()).map_err(|why| why.to_string())?;
             headers.insert("flower-fetch-url", original);
         }
         let target = self.mock.as_ref().unwrap_or(url).as_str().parse();
-        let mut request = http::Request::new(outgoing.body.clone());
+        let mut request = http::Request::new(body);
         *request.uri_mut() = target.map_err(|why| format!("the URL is invalid: {why}"))?;
         *request.method_mut() = outgoing.method.clone();
         *request.headers_mut() = headers;
@@ -279,7 +119,7 @@ impl Fetcher {
         mode: &str,
     ) -> Result<(http::Response<ResponseBody>, Url), String> {
         for _ in 0..=MAX_REDIRECTS {
-            let response = self.send(&request).await?;
+            let response = self.send(&mut request).await?;
             let location = response.headers().get(header::LOCATION);
             let redirects =
                 matches!(response.status().as_u16(), 301..=303 | 307 | 308) && mode != "manual";
@@ -311,7 +151,8 @@ fn redirect(request: &mut Outgoing, status: StatusCode, to: Url) {
     };
     if becomes_get {
         request.method = Method::GET;
-        request.body.clear();
+        request.body = Some(RequestBody::Whole(Bytes::new()));
+        request.headers.remove(header::CONTENT_LENGTH);
         request.headers.remove(header::CONTENT_TYPE);
     }
     if to.origin() != request.url.origin() {
@@ -346,7 +187,8 @@ pub(super) async fn fetch(context: &Context, request: Request) -> Outcome {
             .extend(port.map(|port| ("server.port", port.into())));
     }
     let trace = otlp::headers(span.as_ref().map(|span| span.context), scope.trace_state());
-    let result = exchange(context, request, url, trace.collect()).await;
+    let failure = format!("fetch from {host} failed");
+    let result = exchange(context, request, url, trace.collect(), &failure).await;
     if let Some((tracer, mut span)) = tracer.zip(span) {
         match &result {
             Ok(response) => span.set_status(response["status"].as_u64().unwrap_or_default() as u16),
@@ -354,46 +196,86 @@ pub(super) async fn fetch(context: &Context, request: Request) -> Outcome {
         }
         tracer.finish(span, group.now());
     }
-    result.map_err(|why| json!({ "message": format!("fetch from {host} failed: {why}") }))
+    result.map_err(|why| json!({ "message": format!("{failure}: {why}") }))
 }
 
+fn outgoing(context: &Context, wanted: Request, url: Url) -> Result<Outgoing, String> {
+    let stated = stated_length(&wanted.headers);
+    let mut headers = from_wire(wanted.headers).ok_or("a header is invalid")?;
+    let body = match wanted.body {
+        Some(WireBody::Stream(_) | WireBody::Pipe(_)) => {
+            let mut source = context.streams.take(wanted.body)?;
+            if let Some(length) = source.length.or(stated) {
+                headers.insert(header::CONTENT_LENGTH, length.into());
+                source = source.with_length(length);
+            }
+            RequestBody::Stream(source.chunks)
+        }
+        whole => {
+            let bytes = whole.and_then(WireBody::into_whole).unwrap_or_default();
+            (context.actions.fetcher).check_size("the request body", bytes.len())?;
+            RequestBody::Whole(bytes)
+        }
+    };
+    Ok(Outgoing {
+        method: wanted.method.parse().map_err(|_| "the method is invalid")?,
+        url,
+        headers,
+        body: Some(body),
+    })
+}
+
+/// `failure` starts the message of an error that the body has later.
 async fn exchange(
     context: &Context,
     wanted: Request,
     url: Url,
     trace: HeaderMap,
+    failure: &str,
 ) -> Result<Value, String> {
-    let fetcher = &context.actions.fetcher;
-    let integrity = Integrity::parse(&wanted.integrity)?;
-    let mut request = Outgoing {
-        method: wanted.method.parse().map_err(|_| "the method is invalid")?,
-        url: url.clone(),
-        headers: from_wire(wanted.headers).ok_or("a header is invalid")?,
-        body: wanted.body.map(WireBody::into_bytes).unwrap_or_default(),
-    };
+    let (integrity, mode) = (
+        Integrity::parse(&wanted.integrity)?,
+        wanted.redirect.clone(),
+    );
+    let mut request = outgoing(context, wanted, url.clone())?;
     if !request.headers.contains_key(otlp::TRACEPARENT) {
         request.headers.extend(trace);
     }
-    if request.body.len() > fetcher.body_bytes {
-        return Err(fetcher.too_large("the request body"));
+    let is_head = request.method == Method::HEAD;
+    let (response, last) = context.actions.fetcher.follow(request, &mode).await?;
+    let (mut head, chunks) = response.into_parts();
+    let length = match is_head || matches!(head.status.as_u16(), 204 | 205 | 304) {
+        true => Some(0),
+        false => stated_length(&to_wire(&head.headers)),
+    };
+    let mut source = Source { chunks, length };
+    if length != Some(0) {
+        for coding in Coding::of_headers(&head.headers)? {
+            source = streams::decode(source, coding, context.memory.clone());
+            // Without the headers of the encoded form, an endpoint can return the response as it is.
+            head.headers.remove(header::CONTENT_ENCODING);
+            head.headers.remove(header::CONTENT_LENGTH);
+        }
     }
-    let (response, last) = fetcher.follow(request, &wanted.redirect).await?;
-    let (mut head, mut chunks) = response.into_parts();
-    let mut body = Buffer::new(context);
-    while let Some(chunk) = chunks.try_next().await? {
-        body.push(&chunk, context.memory.reserve(chunk.len()).await)?;
-    }
-    let body = body.decoded(&mut head.headers)?;
-    if let Some(integrity) = integrity {
-        integrity.verify(&body.bytes)?;
-    }
-    context.memory.prepay(body.memory);
+    let is_small = source.length.is_some_and(|length| length <= SMALL_BYTES);
+    let body = if is_small || integrity.is_some() || context.streams.unread() >= MAX_UNREAD {
+        let bytes = streams::collect(context, source).await?;
+        integrity.map_or(Ok(()), |integrity| integrity.verify(&bytes))?;
+        WireBody::of(&bytes)
+    } else {
+        let failure = failure.to_owned();
+        source.chunks = (source
+            .chunks
+            .map_err(move |why| format!("{failure}: {why}")))
+        .boxed();
+        Some(context.streams.add(source))
+    };
     Ok(json!({
         "status": head.status.as_u16(),
         "statusText": head.status.canonical_reason().unwrap_or_default(),
         "headers": to_wire(&head.headers),
         "url": last.as_str(),
         "redirected": last != url,
-        "body": WireBody::of(&body.bytes),
+        "body": body,
     }))
 }

@@ -229,7 +229,11 @@ impl Actions {
             scope,
         };
         let failed = self
-            .run(invocation, self.renew(queue, &message.lease))
+            .run(
+                invocation,
+                &Arc::default(),
+                self.renew(queue, &message.lease),
+            )
             .await
             .err();
         if let Some((tracer, mut span)) = tracer.zip(span) {

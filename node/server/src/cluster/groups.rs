@@ -18,7 +18,6 @@ use flower_engine::{
     Space, View, ViewError,
     partition::{Partition, catalog},
 };
-use http_body_util::Full;
 use hyper_util::{client::legacy::Client, rt::TokioExecutor};
 use parking_lot::Mutex;
 
@@ -42,7 +41,7 @@ pub(crate) struct Groups {
     consensus: Consensus,
     pub forwarder: Forwarder,
     /// One HTTP/1.1 connection per watch or export, so that a slow reader stalls no other.
-    pub streams: Client<Dialer, Full<Bytes>>,
+    pub streams: Client<Dialer, axum::body::Body>,
     pub tokens: OnceLock<Arc<Tokens>>,
     pub proxied: AtomicU64,
     cache: Mutex<Cache>,

@@ -42,6 +42,8 @@ impl Default for Options {
 pub struct AppOptions {
     /// For tests of an application: the server that receives every `fetch` in place of its target.
     pub fetch_mock: Option<Url>,
+    /// The origin at which clients reach the cluster.
+    pub(crate) public_url: Option<Url>,
     pub(crate) variables: Option<PathBuf>,
     pub(crate) dev_secrets: bool,
     pub(crate) egress: egress::Policy,
@@ -61,6 +63,7 @@ impl AppOptions {
         let egress = egress.map_err(|why| read.wrong(format!("FLOWER_EGRESS_DENY: {why}")));
         Self {
             fetch_mock: None,
+            public_url: read_public_url(read),
             variables: read.text("app-env").map(PathBuf::from),
             dev_secrets: read.one_of("dev-secrets", &["off", "on"]) == "on"
                 && read.text("auth-dir").is_none(),
@@ -71,6 +74,20 @@ impl AppOptions {
             traces: TraceOptions::read(read),
         }
     }
+}
+
+fn read_public_url(read: &mut Reader<'_>) -> Option<Url> {
+    let text = read.text("public-url")?;
+    let url = Url::parse(&text).ok().filter(|url| {
+        matches!(url.scheme(), "http" | "https")
+            && url.as_str() == format!("{}/", url.origin().ascii_serialization())
+    });
+    if url.is_none() {
+        read.wrong(format!(
+            "FLOWER_PUBLIC_URL: '{text}' is not an origin without a path, such as https://example.com"
+        ));
+    }
+    url
 }
 
 /// The options of a group's write path.

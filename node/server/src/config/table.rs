@@ -323,6 +323,12 @@ pub const SETTINGS: &[Setting] = &[
         "Position of the client's address in that header, counted from the end",
     ),
     setting(
+        "public-url",
+        "URL",
+        "",
+        "Origin at which clients reach the cluster, for the URLs that actions see",
+    ),
+    setting(
         "limit-caller-rate",
         "NUMBER",
         "100",
@@ -568,7 +574,7 @@ pub const SETTINGS: &[Setting] = &[
         "limit-action-body",
         "BYTES",
         "2Mi",
-        "Maximum size of a request or response body, in an endpoint or a fetch",
+        "Maximum size of a body that an endpoint or a fetch does not stream",
     ),
     setting(
         "app-env",

@@ -16,6 +16,14 @@ use http_client::HttpClient;
 /// A response body, in chunks as they arrive. An error says why it ended early.
 pub type ResponseBody = BoxStream<'static, Result<Bytes, String>>;
 
+/// The body of a request.
+pub enum RequestBody {
+    /// All of it.
+    Whole(Bytes),
+    /// Chunks that are sent as they arrive. An error aborts the request.
+    Stream(ResponseBody),
+}
+
 /// Variables by name, each with its value or the reason why that cannot be read.
 pub type VariableValues = BTreeMap<String, Result<String, String>>;
 
@@ -25,7 +33,7 @@ pub trait External: Send + Sync {
     /// redirect and decodes nothing. An error must not include the URL, which may hold a credential.
     fn send(
         &self,
-        request: http::Request<Bytes>,
+        request: http::Request<RequestBody>,
     ) -> Fut<'_, Result<http::Response<ResponseBody>, String>>;
 
     /// The current values of those of `names` that are set.
@@ -57,7 +65,7 @@ struct RealExternal {
 impl External for RealExternal {
     fn send(
         &self,
-        request: http::Request<Bytes>,
+        request: http::Request<RequestBody>,
     ) -> Fut<'_, Result<http::Response<ResponseBody>, String>> {
         Box::pin(self.client.send(request))
     }

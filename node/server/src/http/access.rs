@@ -9,6 +9,7 @@ use std::{
 use axum::body::Body;
 use flower_api::{
     access::{Caller, unauthenticated},
+    actions::Action,
     manifest::{Function, FunctionKind},
     watch::{Open, Query},
     wire::Problem,
@@ -19,7 +20,7 @@ use flower_engine::{
 };
 use parking_lot::Mutex;
 
-use super::{body, calls::Call};
+use super::{Front, body, calls::Call};
 use crate::partition::write::prepare::{cancel, no_application};
 
 /// Bundles whose declarations stay in memory.
@@ -27,8 +28,12 @@ const BUNDLES: usize = 8;
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
-/// The functions of one bundle that have an access rule.
-pub(super) struct Rules(BTreeMap<String, Function>);
+/// The declarations of one bundle that end users can reach.
+pub(super) struct Rules {
+    /// The functions that have an access rule.
+    functions: BTreeMap<String, Function>,
+    pub endpoints: BTreeMap<String, Action>,
+}
 
 /// The request of an end user.
 pub(super) enum Wanted<'a> {
@@ -48,23 +53,26 @@ impl Rules {
             .actions
             .iter()
             .map(|(name, a)| (name.clone(), a.signature()));
-        Self(
-            functions
+        let mut endpoints = manifest.actions.clone();
+        endpoints.retain(|_, action| action.endpoint);
+        Self {
+            functions: functions
                 .chain(actions)
                 .filter(|(_, f)| f.allow.is_some())
                 .collect(),
-        )
+            endpoints,
+        }
     }
 
     fn denial(&self, caller: &Caller, wanted: &Wanted<'_>) -> Option<Problem> {
         let query = |name: &str| {
-            let declared = self.0.get(name);
+            let declared = self.functions.get(name);
             caller.denial(name, declared.filter(|f| f.kind == FunctionKind::Query))
         };
         match wanted {
-            Wanted::Function(name) => caller.denial(name, self.0.get(*name)),
+            Wanted::Function(name) => caller.denial(name, self.functions.get(*name)),
             Wanted::Watch([]) if *caller != Caller::Anonymous => None,
-            Wanted::Watch([]) if self.0.keys().any(|name| query(name).is_none()) => None,
+            Wanted::Watch([]) if self.functions.keys().any(|name| query(name).is_none()) => None,
             Wanted::Watch([]) => Some(unauthenticated(
                 "no query allows anonymous callers; send a token in the header \
                  'Authorization: Bearer <token>'",
@@ -119,6 +127,14 @@ impl RuleCache {
     }
 }
 
+impl Front {
+    /// The declarations that apply to a partition, as far as this node knows.
+    pub(super) fn rules(&self, partition: &Partition) -> Result<Option<Arc<Rules>>> {
+        let group = &self.node()?.group;
+        group.stored((self.0.callers.rules).applicable(&*group.consensus.view(), partition))
+    }
+}
+
 impl Call {
     /// Why the declarations deny this to an end user. Other callers are never denied here.
     pub(super) fn denial(&self, wanted: &Wanted<'_>) -> Result<Option<Box<Problem>>> {
@@ -126,12 +142,8 @@ impl Call {
         if matches!(caller, Caller::Service | Caller::Admin | Caller::Action) {
             return Ok(None);
         }
-        let node = self.node()?;
-        let (cache, view) = (&self.front.0.callers.rules, node.group.consensus.view());
-        let rules = node
-            .group
-            .stored(cache.applicable(&*view, &self.partition))?;
-        let denial = match rules {
+        self.node()?;
+        let denial = match self.front.rules(&self.partition)? {
             Some(rules) => rules.denial(&caller, wanted),
             None => Some(no_application()),
         };

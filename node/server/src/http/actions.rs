@@ -1,6 +1,9 @@
 //! The HTTP route for actions, and the gateway through which they call queries and mutations.
 
-use std::sync::{Arc, Weak};
+use std::{
+    sync::{Arc, Weak},
+    time::Duration,
+};
 
 use axum::{
     body::Body,
@@ -9,21 +12,30 @@ use axum::{
 };
 use flower_api::{access::Caller, wire::Problem};
 use flower_engine::partition::Partition;
+use futures::{FutureExt, StreamExt};
 use http::StatusCode;
 
 use super::{
     Front, args,
-    body::Bound,
+    body::{self, Bound},
     calls::{Call, HandlerResult, json, kind_of_call, serve},
+    envelope::{self, ENVELOPE_BYTES, STREAMS, UPLOAD_BYTES, Upload},
     mutation, names,
-    problem::{not_ready, set_unique},
+    problem::{malformed, not_ready, set_unique},
     query,
+    unread::Streamed,
 };
 use crate::{
-    actions::{Actions, Gateway, Invocation},
+    actions::{
+        Actions, Gateway, Invocation,
+        endpoint::{Reply, Transport},
+    },
     env::Fut,
     service::Components,
 };
+
+/// The size limit of an envelope without its body.
+const HEAD_BYTES: u64 = 256 << 10;
 
 pub(super) async fn action(State(front): State<Front>, request: Request) -> Response {
     serve(front, None, request, run_action).await
@@ -31,7 +43,17 @@ pub(super) async fn action(State(front): State<Front>, request: Request) -> Resp
 
 async fn run_action(call: Call, body: Body) -> HandlerResult {
     let (name, endpoint) = (call.function()?, call.is_endpoint());
-    let (input, permit) = args::read(&call, body).await?;
+    let envelope_bytes = call.endpoint_header(&ENVELOPE_BYTES);
+    let ((input, permit), upload) = match envelope_bytes {
+        Some(bytes) => {
+            let (input, upload) = call.read_envelope(body, bytes).await?;
+            ((input, Default::default()), Some(upload))
+        }
+        None => {
+            let upload = call.parts.extensions.get().and_then(Upload::take);
+            (args::read(&call, body).await?, upload)
+        }
+    };
     let node = call.node()?;
     let caller = if endpoint {
         Caller::Anonymous
@@ -53,7 +75,25 @@ async fn run_action(call: Call, body: Body) -> HandlerResult {
         job: None,
         scope: call.log_scope(),
     };
-    let mut response = json(StatusCode::OK, actions.call(invocation).await?);
+    let stall_timeout = Duration::from_millis(call.front.0.settings.watches.stall_ms);
+    let transport = Transport {
+        upload: upload.map(|body| envelope::source(body, call.endpoint_header(&UPLOAD_BYTES))),
+        stall_timeout: call
+            .parts
+            .headers
+            .contains_key(STREAMS)
+            .then_some(stall_timeout),
+    };
+    let reply = actions.call(invocation, transport)?;
+    let body = match envelope_bytes {
+        Some(_) => Body::from_stream(reply.map(envelope::write_reply).flatten_stream().boxed()),
+        None => match reply.await? {
+            Reply { json, body: None } => Body::from(json),
+            streamed => Body::from_stream(envelope::write_reply(Ok(streamed))),
+        },
+    };
+    let mut response = json(StatusCode::OK, body);
+    response.extensions_mut().insert(Streamed);
     set_unique(response.headers_mut(), names::REQUEST_ID, &*call.id);
     Ok(response)
 }
@@ -65,12 +105,35 @@ impl Call {
         self.identity.is_action() && kind_of_call(self.parts.uri.path()) == Some("a")
     }
 
+    /// The number in a header of such a request.
+    fn endpoint_header(&self, name: &http::HeaderName) -> Option<u64> {
+        let value = self
+            .parts
+            .headers
+            .get(name)
+            .filter(|_| self.is_endpoint())?;
+        value.to_str().ok()?.parse().ok()
+    }
+
+    /// Splits such a request into its envelope and its streamed body.
+    async fn read_envelope(
+        &self,
+        mut body: Body,
+        bytes: u64,
+    ) -> Result<(String, Body), Box<Problem>> {
+        let bytes = bytes.min(HEAD_BYTES) as usize;
+        let read = envelope::read_request(&mut body, bytes);
+        let envelope = self.front.0.env.until(self.deadline, read).await.flatten();
+        let envelope = envelope.ok_or_else(|| malformed("the request is incomplete"))?;
+        Ok((body::arguments(&envelope)?, body))
+    }
+
     /// The size limit of such a request.
     pub(super) fn envelope_bound(&self) -> Option<Bound> {
         let node = self.is_endpoint().then(|| self.front.running())??;
         Some(Bound {
             what: "the request",
-            bytes: 2 * node.group.options.app.body_bytes as u64 + (256 << 10),
+            bytes: 2 * node.group.options.app.body_bytes as u64 + HEAD_BYTES,
             setting: "FLOWER_LIMIT_ACTION_BODY",
         })
     }
@@ -90,13 +153,18 @@ impl Front {
 
 impl Gateway for Front {
     fn call(&self, mut request: Request) -> Fut<'static, Response> {
-        self.sign_as_action(request.headers_mut());
+        let caller = request.extensions_mut().remove::<Caller>();
+        self.sign_as_action(request.headers_mut(), caller.as_ref());
         let front = State(self.clone());
         match kind_of_call(request.uri().path()) {
             Some("q") => Box::pin(query::query(front, request)),
             Some("m") => Box::pin(mutation::mutation(front, request)),
             _ => Box::pin(mutation::receipt(front, request)),
         }
+    }
+
+    fn grants(&self, claims: &str, partition: &Partition) -> bool {
+        self.claims_grant(claims, partition)
     }
 
     fn user(

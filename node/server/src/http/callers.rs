@@ -9,6 +9,7 @@ use axum::{
     extract::{Request, State},
     response::Response,
 };
+use base64::{Engine, engine::general_purpose::STANDARD};
 use flower_api::{
     access::{Caller, forbidden, unauthenticated},
     wire::Problem,
@@ -41,6 +42,8 @@ const ADMIN_PREFIX: &str = "/v1/admin/call";
 const ANONYMOUS: &str = "Anonymous";
 /// The credentials of an action. They count only if a node has wrapped them.
 const ACTION: &str = "Action";
+/// Marks the claims, in base64, of the user as whom an action calls. None stand for an anonymous caller.
+const ACTION_AS: &str = "Action-As:";
 /// With the admin token, the percent-encoded JSON claims of the user to act as.
 const AS_USER: HeaderName = HeaderName::from_static("flower-as-user");
 /// Marks those claims where wrapped credentials otherwise have the client's address.
@@ -75,7 +78,8 @@ impl Callers {
 enum Role {
     Admin,
     Anonymous,
-    Action,
+    /// An action, and the caller that its function sees.
+    Action(Caller),
     /// An administrator who acts as the user with these claims.
     AsUser(Arc<str>),
     User(Arc<Issuer>, Arc<User>),
@@ -90,7 +94,7 @@ impl Identity {
         match self.0.as_deref() {
             None => Caller::Service,
             Some((Role::Admin, _)) => Caller::Admin,
-            Some((Role::Action, _)) => Caller::Action,
+            Some((Role::Action(caller), _)) => caller.clone(),
             Some((Role::AsUser(claims), _)) => Caller::User(claims.clone()),
             Some((Role::Anonymous, _)) => Caller::Anonymous,
             Some((Role::User(_, user), _)) => Caller::User(user.claims.clone()),
@@ -98,7 +102,7 @@ impl Identity {
     }
 
     pub fn is_action(&self) -> bool {
-        matches!(self.0.as_deref(), Some((Role::Action, _)))
+        matches!(self.0.as_deref(), Some((Role::Action(_), _)))
     }
 
     /// The scope of its receipts.
@@ -106,7 +110,7 @@ impl Identity {
         match self.0.as_deref() {
             None => "client",
             Some((Role::Admin | Role::AsUser(_), _)) => "admin",
-            Some((Role::Action, _)) => "action",
+            Some((Role::Action(_), _)) => "action",
             Some((Role::Anonymous, _)) => "anonymous",
             Some(_) if is_injected(FeatureBug::ReceiptsShared) => "user",
             Some((Role::User(_, user), _)) => &user.subject,
@@ -115,7 +119,7 @@ impl Identity {
 
     fn quota(&self) -> Option<&str> {
         match self.0.as_deref()? {
-            (Role::Admin | Role::AsUser(_) | Role::Action, _) => None,
+            (Role::Admin | Role::AsUser(_) | Role::Action(_), _) => None,
             (Role::Anonymous, credentials) => Some(&credentials.source),
             (Role::User(_, user), _) => Some(&user.subject),
         }
@@ -170,7 +174,7 @@ impl Identity {
                 Some((Role::Admin | Role::AsUser(_), given)) => {
                     front.check_token(Api::Admin, Some(given.header.as_bytes()))
                 }
-                Some((Role::Anonymous | Role::Action, _)) => Ok(()),
+                Some((Role::Anonymous | Role::Action(_), _)) => Ok(()),
                 Some((Role::User(issuer, user), _)) => issuer.check_current(&front.0.env, user),
             }
         }))
@@ -234,9 +238,9 @@ impl Front {
             },
             header,
         });
-        let role = match counted && credentials.header == ACTION && credentials.source == ACTION {
-            true => Role::Action,
-            false => self.role(&credentials).await?,
+        let role = match action_caller(&credentials).filter(|_| counted) {
+            Some(caller) => Role::Action(caller),
+            None => self.role(&credentials).await?,
         };
         let identity = Identity(Some(Box::new((role, credentials))));
         if let Some(caller) = identity.quota().filter(|_| !counted) {
@@ -288,10 +292,11 @@ impl Front {
     }
 
     /// Makes a request one of the application's own.
-    pub(super) fn sign_as_action(&self, headers: &mut HeaderMap) {
+    pub(super) fn sign_as_action(&self, headers: &mut HeaderMap, caller: Option<&Caller>) {
+        let claims = caller.map(|caller| STANDARD.encode(caller.claims().unwrap_or_default()));
         let credentials = Credentials {
             api: Api::Client,
-            source: ACTION.into(),
+            source: claims.map_or(ACTION.into(), |claims| format!("{ACTION_AS}{claims}")),
             header: ACTION.into(),
         };
         headers.extend(
@@ -323,6 +328,12 @@ impl Front {
         let grants =
             |partition: &Partition| user.partitions.iter().any(|name| name == partition.name());
         Ok(partition.is_none_or(grants).then(|| user.claims.clone()))
+    }
+
+    pub(super) fn claims_grant(&self, claims: &str, partition: &Partition) -> bool {
+        let claims = serde_json::from_str(claims).unwrap_or_default();
+        let granted = self.0.callers.claims.partitions(&claims);
+        granted.is_ok_and(|names| names.iter().any(|name| name == partition.name()))
     }
 
     fn is_anonymous(&self, header: &[u8]) -> bool {
@@ -376,6 +387,15 @@ impl Front {
 
     /// An anonymous client's IPv4 address or IPv6 /64 network.
     fn source(&self, parts: &Parts) -> String {
+        match self.client_address(parts) {
+            Some(IpAddr::V6(ip)) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).to_string(),
+            Some(ip) => ip.to_string(),
+            None => String::new(),
+        }
+    }
+
+    /// The address that a trusted proxy reports, or else that of the connection.
+    pub(super) fn client_address(&self, parts: &Parts) -> Option<IpAddr> {
         // Each proxy appends a value; a client can forge those before them.
         let reported = || {
             let users = &self.0.settings.users;
@@ -390,16 +410,24 @@ impl Front {
                 .or_else(|_| value.parse().map(|at: SocketAddr| at.ip()))
                 .ok()
         };
-        match parts
-            .extensions
-            .get::<IpAddr>()
-            .map(|peer| reported().unwrap_or(*peer).to_canonical())
-        {
-            Some(IpAddr::V6(ip)) => Ipv6Addr::from_bits(ip.to_bits() >> 64 << 64).to_string(),
-            Some(ip) => ip.to_string(),
-            None => String::new(),
-        }
+        let peer = parts.extensions.get::<IpAddr>()?;
+        Some(reported().unwrap_or(*peer).to_canonical())
     }
+}
+
+/// The caller that the credentials of an action name; `None` for any other credentials.
+fn action_caller(Credentials { header, source, .. }: &Credentials) -> Option<Caller> {
+    if header != ACTION {
+        return None;
+    }
+    if source == ACTION {
+        return Some(Caller::Action);
+    }
+    let claims = STANDARD.decode(source.strip_prefix(ACTION_AS)?).ok()?;
+    Some(match str::from_utf8(&claims).ok()? {
+        "" => Caller::Anonymous,
+        claims => Caller::User(claims.into()),
+    })
 }
 
 fn as_user(encoded: &str) -> Result<Role> {

@@ -1,4 +1,4 @@
-//! Serves `/v1/p/{partition}/http/{name}`. The node that receives a request wraps it in JSON and
+//! Serves endpoints. The node that receives a request wraps it in an [envelope](super::envelope) and
 //! routes it like an action, so all of its headers and its exact body reach any group.
 
 use std::net::IpAddr;
@@ -9,42 +9,57 @@ use axum::{
     response::Response,
 };
 use flower_api::wire::{Problem, code};
-use http::{HeaderValue, Method, StatusCode, header, request::Parts};
+use flower_engine::partition::Partition;
+use http::{HeaderValue, Method, StatusCode, Version, header, request::Parts};
+use reqwest::Url;
 use serde_json::json;
 
 use super::{
     Front, actions,
-    admin::internal,
     body::Bound,
     calls::{close_if_last, function_name},
+    envelope::{self, STREAMS, UPLOAD_BYTES, Upload, lost},
+    mounts::{self, Route},
     names,
     plaintext::Plaintext,
     problem::{malformed, respond, set_text},
+    unread::Streamed,
 };
 use crate::{
-    actions::fetch::{self, WireBody},
+    actions::{
+        endpoint::upload_too_large,
+        wire::{self, WireBody, WireResponse},
+    },
     net::otlp::{self, Span},
 };
 
 type Result<T> = std::result::Result<T, Box<Problem>>;
 
-/// The partition and the name in an endpoint's path.
-fn route(path: &str) -> Option<(&str, &str)> {
-    let rest = path.strip_prefix("/v1/p/")?;
-    let (partition, rest) = rest.split_at(rest.bytes().position(|byte| byte == b'/')?);
-    Some((partition, rest.strip_prefix("/http/")?.split('/').next()?))
+/// The endpoint that serves a path, if any. A node without its data cannot tell, and is not ready.
+pub(super) fn route(front: &Front, path: &str) -> Option<Result<Route>> {
+    if !mounts::is_mountable(path) {
+        return Route::standard(path).map(Ok);
+    }
+    match front.rules(&Partition::default()) {
+        Ok(rules) => Route::mounted(&rules?.endpoints, path).map(Ok),
+        Err(problem) => (path != "/").then_some(Err(problem)),
+    }
 }
 
-pub(super) fn is_endpoint(path: &str) -> bool {
-    route(path).is_some()
-}
-
-pub(super) async fn serve(front: Front, mut request: Request, peer: IpAddr) -> Response {
+pub(super) async fn serve(
+    front: Front,
+    route: Result<Route>,
+    mut request: Request,
+    peer: IpAddr,
+) -> Response {
     request.extensions_mut().insert(peer);
     let (parts, body) = request.into_parts();
     let id = front.request_id(&parts);
     let mut span = None;
-    let answer = call(&front, &parts, body, &id, &mut span).await;
+    let answer = match route {
+        Ok(route) => call(&front, &route, &parts, body, &id, &mut span).await,
+        Err(problem) => Err(problem),
+    };
     if let Some(span) = span {
         front.finish_span(span, &answer);
     }
@@ -78,15 +93,15 @@ fn strip_body(response: &mut Response) {
 
 async fn call(
     front: &Front,
+    route: &Route,
     parts: &Parts,
     body: Body,
     id: &str,
     span: &mut Option<Span>,
 ) -> Result<Response> {
-    let (partition, name) = route(parts.uri.path()).unwrap_or_default();
     // The same for a missing partition, so that nobody can list the tenants with any name.
     let unknown = || {
-        let detail = format!("no endpoint '{name:.64}' exists at this path");
+        let detail = format!("no endpoint '{:.64}' exists at this path", route.name);
         Box::new(Problem::new(
             404,
             code::UNKNOWN_FUNCTION,
@@ -94,58 +109,91 @@ async fn call(
             detail,
         ))
     };
-    function_name(name)
-        .and(crate::partition::parse(partition))
+    let partition = function_name(&route.name)
+        .and(crate::partition::parse(&route.partition))
         .map_err(|_| unknown())?;
     front.admit_anonymous(parts)?;
-    *span = front.start_endpoint_span(parts, partition, name, id);
-    let bound = Bound {
-        what: "the request body",
-        bytes: front.node()?.group.options.app.body_bytes as u64,
-        setting: "FLOWER_LIMIT_ACTION_BODY",
-    };
-    let (bytes, permit) = front
-        .0
-        .bodies
-        .read(&front.0.env, body, bound, front.deadline())
-        .await?;
-    let envelope = json!({
-        "method": parts.method.as_str(),
-        "url": url(front, parts)?,
-        "headers": fetch::to_wire(&parts.headers),
-        "body": WireBody::of(&bytes),
-    });
-    let request =
-        http::Request::post(format!("/v1/p/{partition}/a/{name}")).header(names::REQUEST_ID, id);
-    let mut request = request
-        .body(Body::from(envelope.to_string()))
-        .map_err(|_| unknown())?;
-    drop((bytes, permit, envelope));
-    front.sign_as_action(request.headers_mut());
+    *span = front.start_endpoint_span(parts, route, id);
+    let mut request = wrap(front, route, &partition, parts, body).await?;
+    let path = format!("/v1/p/{partition}/a/{}", route.name);
+    *request.uri_mut() = path.parse().map_err(|_| unknown())?;
+    let headers = request.headers_mut();
+    set_text(headers, names::REQUEST_ID, id);
+    front.sign_as_action(headers, None);
+    // HTTP/1.0 ends a body by closing the connection, so a truncated one would look complete.
+    if parts.version > Version::HTTP_10 {
+        headers.insert(STREAMS, HeaderValue::from_static("true"));
+    }
     if let Some(span) = span {
-        request
-            .headers_mut()
-            .extend(otlp::headers(Some(span.context), span.state.as_ref()));
+        headers.extend(otlp::headers(Some(span.context), span.state.as_ref()));
     }
     let (head, body) = actions::action(State(front.clone()), request)
         .await
         .into_parts();
-    let lost = || Box::new(internal("the response of the endpoint was lost").unknown());
-    let body = axum::body::to_bytes(body, usize::MAX)
-        .await
-        .map_err(|_| lost())?;
-    if head.status != StatusCode::OK {
-        let problem: Box<Problem> = serde_json::from_slice(&body).map_err(|_| lost())?;
-        return Err(if problem.status == 404 {
-            unknown()
-        } else {
-            problem
-        });
+    let reply = match head.status {
+        StatusCode::OK => envelope::read_reply(body).await,
+        _ => {
+            let body = axum::body::to_bytes(body, usize::MAX).await;
+            Err(serde_json::from_slice(&body.unwrap_or_default()).unwrap_or_else(|_| lost()))
+        }
+    };
+    match reply {
+        Ok((response, rest)) => unwrap(response, rest, &parts.method).ok_or_else(lost),
+        Err(problem) if problem.status == 404 => Err(unknown()),
+        Err(problem) => Err(problem),
     }
-    unwrap(&body, &parts.method).ok_or_else(lost)
 }
 
-fn url(front: &Front, parts: &Parts) -> Result<String> {
+/// The request with its envelope. That holds the body, unless the endpoint takes it as a stream.
+async fn wrap(
+    front: &Front,
+    route: &Route,
+    partition: &Partition,
+    parts: &Parts,
+    body: Body,
+) -> Result<Request> {
+    let url = url(front, parts)?;
+    let mut request = Request::default();
+    *request.method_mut() = Method::POST;
+    let rules = match body.is_end_stream() {
+        true => None,
+        false => front.rules(partition)?,
+    };
+    let body = match rules.and_then(|rules| rules.endpoints.get(&route.name)?.max_body_bytes) {
+        Some(limit) if body.size_hint().lower() > limit => return Err(upload_too_large(limit)),
+        Some(_) => {
+            if let Some(length) = body.size_hint().exact() {
+                request.headers_mut().insert(UPLOAD_BYTES, length.into());
+            }
+            request.extensions_mut().insert(Upload::new(body));
+            Some(WireBody::Stream(0))
+        }
+        None => {
+            let bound = Bound {
+                what: "the request body",
+                bytes: front.node()?.group.options.app.body_bytes as u64,
+                setting: "FLOWER_LIMIT_ACTION_BODY",
+            };
+            let read = front
+                .0
+                .bodies
+                .read(&front.0.env, body, bound, front.deadline());
+            WireBody::of(&read.await?.0)
+        }
+    };
+    let envelope = json!({
+        "method": parts.method.as_str(),
+        "url": url.as_str(),
+        "baseUrl": format!("{}{}", url.origin().ascii_serialization(), route.base),
+        "clientAddress": front.client_address(parts),
+        "headers": wire::to_wire(&parts.headers),
+        "body": body,
+    });
+    *request.body_mut() = Body::from(envelope.to_string());
+    Ok(request)
+}
+
+fn url(front: &Front, parts: &Parts) -> Result<Url> {
     let text = |name: &str| parts.headers.get(name)?.to_str().ok();
     let encrypted =
         front.0.env.net.tls().is_some() && parts.extensions.get::<Plaintext>().is_none();
@@ -156,34 +204,41 @@ fn url(front: &Front, parts: &Parts) -> Result<String> {
     };
     let host = parts.uri.authority().cloned();
     let host = host.or_else(|| text("host")?.parse().ok());
+    // That of `flower dev` is only one of the names and nodes at which a browser reaches it.
+    let public = front.node()?.group.options.app.public_url.clone();
+    let public =
+        public.filter(|url| !(front.0.tokens.are_off() && url.host_str() == Some("127.0.0.1")));
+    let origin = (public.map(|url| url.origin().ascii_serialization()))
+        .or_else(|| Some(format!("{scheme}://{}", host?)));
     let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
-    let url = host.and_then(|host| reqwest::Url::parse(&format!("{scheme}://{host}{path}")).ok());
-    url.map(String::from)
-        .ok_or_else(|| malformed("the Host header is missing or invalid"))
+    let url = origin.and_then(|origin| Url::parse(&format!("{origin}{path}")).ok());
+    url.ok_or_else(|| malformed("the Host header is missing or invalid"))
 }
 
-fn unwrap(json: &[u8], method: &Method) -> Option<Response> {
-    let fetch::Response {
-        status,
-        headers,
-        body,
-    } = serde_json::from_slice(json).ok()?;
-    let mut response = Response::new(Body::from(
-        body.map(WireBody::into_bytes).unwrap_or_default(),
-    ));
-    *response.status_mut() = StatusCode::from_u16(status)
+/// `rest` is the body of a response that is streamed.
+fn unwrap(wire: WireResponse, rest: Body, method: &Method) -> Option<Response> {
+    let mut response = Response::default();
+    *response.status_mut() = StatusCode::from_u16(wire.status)
         .ok()
         .filter(|status| !status.is_informational())?;
     // Only for `HEAD` may an endpoint state the length of a body that it does not produce.
-    let stated = headers.iter().find(|(name, _)| name == "content-length");
-    let length = stated.and_then(|(_, value)| value.parse::<u64>().ok());
-    let length =
-        length.filter(|_| method == Method::HEAD && response.status() != StatusCode::NO_CONTENT);
-    *response.headers_mut() = fetch::from_wire(headers)?;
-    if let Some(length) = length {
-        response
-            .headers_mut()
-            .insert(header::CONTENT_LENGTH, length.into());
+    let stated = wire::stated_length(&wire.headers)
+        .filter(|_| method == Method::HEAD && response.status() != StatusCode::NO_CONTENT);
+    let headers = response.headers_mut();
+    *headers = wire::from_wire(wire.headers)?;
+    if let Some(length) = wire.length.or(stated) {
+        headers.insert(header::CONTENT_LENGTH, length.into());
     }
+    *response.body_mut() = match wire.body.map(WireBody::into_whole) {
+        None => Body::empty(),
+        Some(Some(bytes)) => Body::from(bytes),
+        Some(None) => {
+            response.extensions_mut().insert(Streamed);
+            // Otherwise nginx holds events back until its buffer is full.
+            let buffering = response.headers_mut().entry("x-accel-buffering");
+            buffering.or_insert(HeaderValue::from_static("no"));
+            rest
+        }
+    };
     Some(response)
 }

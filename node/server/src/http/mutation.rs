@@ -66,7 +66,9 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
     let key: IdempotencyKey = key.parse()?;
     let caller = call.identity.caller();
     // Anonymous callers share one scope, so only unguessable keys keep their receipts apart.
-    if caller == Caller::Anonymous && uuid::Uuid::try_parse(key.as_str().trim_matches('"')).is_err()
+    if caller == Caller::Anonymous
+        && !call.identity.is_action()
+        && uuid::Uuid::try_parse(key.as_str().trim_matches('"')).is_err()
     {
         return Err(malformed(
             "an anonymous caller's Idempotency-Key must be a random UUID",
@@ -75,7 +77,7 @@ async fn run_mutation(call: Call, body: Body) -> HandlerResult {
     let (args, permit) = args::read(&call, body).await?;
     let fingerprint = fingerprint(&call, &name, &args)?;
     let node = call.node()?;
-    if caller == Caller::Action && call.parts.headers.contains_key(proxy::PROXIED_BY) {
+    if call.identity.is_action() && call.parts.headers.contains_key(proxy::PROXIED_BY) {
         Box::pin(check_lease(&call)).await?;
     }
     let scope = Scope {

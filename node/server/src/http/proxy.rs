@@ -18,6 +18,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use super::{
     Front, Verdict,
     calls::kind_of_call,
+    envelope::{self, STREAMS, UPLOAD_BYTES, Upload},
     names,
     problem::{not_ready, set},
 };
@@ -38,7 +39,9 @@ pub(super) const PROXIED_BY: HeaderName = HeaderName::from_static("flower-proxie
 const VIA_FOLLOWER: HeaderName = HeaderName::from_static("flower-via-follower");
 
 /// The request headers that are passed on.
-const REQUEST_HEADERS: [HeaderName; 10] = [
+const REQUEST_HEADERS: [HeaderName; 12] = [
+    STREAMS,
+    UPLOAD_BYTES,
     standard::AUTHORIZATION,
     standard::CONTENT_TYPE,
     standard::IF_NONE_MATCH,
@@ -167,7 +170,12 @@ impl Proxy<'_> {
         };
         let request = self.request(&contact);
         let sent = match streams {
-            false => groups.forwarder.send(request, self.deadline).await,
+            false => {
+                groups
+                    .forwarder
+                    .send(request.map(Full::new), self.deadline)
+                    .await
+            }
             true => match Box::pin(self.open(request)).await? {
                 Ok(response) => return Ok(self.done(group, response)),
                 Err(sent) => sent,
@@ -226,7 +234,7 @@ impl Proxy<'_> {
         kind_of_call(self.parts.uri.path()) == Some("a")
     }
 
-    fn request(&self, contact: &Contact) -> Request<Full<Bytes>> {
+    fn request(&self, contact: &Contact) -> Request<Bytes> {
         let address = match self.api {
             Api::Client => &contact.address.client,
             Api::Admin => &contact.address.admin,
@@ -249,20 +257,22 @@ impl Proxy<'_> {
                 request = request.header(&name, value);
             }
         }
-        request
-            .body(Full::new(self.body.clone()))
-            .unwrap_or_default()
+        request.body(self.body.clone()).unwrap_or_default()
     }
 
     /// Opens a streaming response. Any other outcome is returned like that of a plain request.
-    async fn open(
-        &self,
-        request: Request<Full<Bytes>>,
-    ) -> Result<std::result::Result<Response, Sent>> {
+    async fn open(&self, request: Request<Bytes>) -> Result<std::result::Result<Response, Sent>> {
         let (groups, watches) = (&self.node.cluster.groups, &self.node.watches);
         let env = &self.node.group.env;
         let running = if self.is_action() { MAX_TIMEOUT_MS } else { 0 };
         let deadline = self.deadline + Duration::from_millis(running);
+        let (request, upload) = match self.parts.extensions.get::<Upload>() {
+            Some(upload) => {
+                let (request, sender) = envelope::with_upload(request);
+                (request, Some((upload, sender)))
+            }
+            None => (request.map(Body::from), None),
+        };
         // A watch claims its slot once it is open, and the other group limits the rest.
         let (head, body) = match env.until(deadline, groups.streams.request(request)).await {
             Some(Ok(response)) => response.into_parts(),
@@ -279,6 +289,11 @@ impl Proxy<'_> {
                 headers: head.headers,
                 body: body.to_bytes(),
             })));
+        }
+        if let Some((upload, sender)) = upload
+            && let Some(body) = upload.take()
+        {
+            drop(sender.send(body));
         }
         let (watches, endless) = (watches.clone(), !self.is_action());
         let closing = async move {

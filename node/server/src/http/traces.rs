@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use axum::response::Response;
-use flower_api::{access::Caller, wire::Problem};
+use flower_api::wire::Problem;
 use http::{Method, request::Parts};
 
 use super::{
     Front,
     calls::{Call, kind_of_call},
+    mounts::Route,
     names,
     proxy::PROXIED_BY,
 };
@@ -19,7 +20,7 @@ impl Call {
     /// if its origin was.
     pub(super) fn start_span(&mut self) -> Option<Box<Span>> {
         let (tracer, headers) = (self.front.0.tracer.get()?, &self.parts.headers);
-        let by_action = self.identity.caller() == Caller::Action;
+        let by_action = self.identity.is_action();
         let passed_on =
             headers.contains_key(PROXIED_BY) || headers.contains_key(names::FORWARDED_BY);
         let kind = match kind_of_call(self.parts.uri.path())? {
@@ -66,20 +67,19 @@ impl Front {
     pub(super) fn start_endpoint_span(
         &self,
         parts: &Parts,
-        partition: &str,
-        name: &str,
+        route: &Route,
         request_id: &str,
     ) -> Option<Span> {
         let mut span = self.0.tracer.get()?.request(&parts.headers, true)?;
         describe(
             &mut span,
-            format!("endpoint {name}"),
-            partition,
+            format!("endpoint {}", route.name),
+            &route.partition,
             request_id,
             &parts.method,
         );
-        let route = format!("/v1/p/{{partition}}/http/{name}");
-        span.attributes.push(("http.route", route.into()));
+        span.attributes
+            .push(("http.route", route.template.as_str().into()));
         Some(span)
     }
 

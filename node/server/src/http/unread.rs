@@ -5,7 +5,8 @@
 //! already committed.
 //!
 //! HTTP/2 needs this because a client can keep its stream windows closed without stalling the
-//! connection. Streaming responses are produced on demand, and do not count.
+//! connection. Watches and exports are produced on demand, and do not count. Of a response that is
+//! marked as [`Streamed`], each chunk counts until it is sent.
 
 use std::{
     pin::Pin,
@@ -41,6 +42,10 @@ const READ_PART: usize = 32;
 /// `1 / SMALL_PART` of the budget is reserved for small responses. They carry health and error
 /// information, and are never rejected.
 const SMALL_PART: usize = 8;
+
+/// A response extension: if the body is a stream, its chunks count.
+#[derive(Clone)]
+pub(super) struct Streamed;
 
 /// The budget shared by all connections.
 pub(super) struct Unread {
@@ -235,8 +240,16 @@ impl Reader {
     pub(super) fn hold(self: &Arc<Self>, response: Response) -> Response {
         let (parts, mut body) = response.into_parts();
         // A streaming body has no known size. Any other body is a single frame that is ready.
-        let size = http_body::Body::size_hint(&body).exact().unwrap_or(0);
-        let frame = match size {
+        let size = http_body::Body::size_hint(&body).exact();
+        if size.is_none() && parts.extensions.get::<Streamed>().is_some() {
+            let reader = Arc::clone(self);
+            let count = move |data: Bytes| {
+                ResponseBuffer::new(&reader, data.clone(), true).map_or(data, Bytes::from_owner)
+            };
+            let body = body.map_frame(move |frame| frame.map_data(&count));
+            return Response::from_parts(parts, Body::new(body));
+        }
+        let frame = match size.unwrap_or(0) {
             0 => None,
             _ => body.frame().now_or_never().flatten(),
         };

@@ -46,7 +46,7 @@ impl ClaimRules {
         }
     }
 
-    pub(super) fn partitions(&self, claims: &Claims) -> Result<Vec<String>, String> {
+    pub(crate) fn partitions(&self, claims: &Claims) -> Result<Vec<String>, String> {
         let name = &self.partition_claim;
         let Some(value) = find(claims, name) else {
             return Ok(vec![PartitionId::ROOT.to_owned()]);

@@ -260,8 +260,16 @@ impl Isolates {
     }
 
     pub(super) fn load(&self, deployment: Arc<Deployment>) -> Result<Isolate, CallError> {
+        self.load_with(deployment, Isolate::new)
+    }
+
+    pub(super) fn load_with(
+        &self,
+        deployment: Arc<Deployment>,
+        load: fn(Arc<Deployment>, &Limits) -> Result<Isolate, flower_engine::BundleError>,
+    ) -> Result<Isolate, CallError> {
         let hash = deployment.hash.clone();
-        let loaded = self.loading(|| Isolate::new(deployment, &self.limits));
+        let loaded = self.loading(|| load(deployment, &self.limits));
         let mut isolate = loaded.map_err(|why| {
             let detail = format!("cannot load deployment {hash} on this node: {why}");
             CallError::Refused(internal(detail))

@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use flower_server::env::{External, Fut, ResponseBody, VariableValues};
+use flower_server::env::{External, Fut, RequestBody, ResponseBody, VariableValues};
 use flower_store::sabotage::reach;
 use futures::{StreamExt, stream};
 use http::{Request, Response, StatusCode};
@@ -138,8 +138,20 @@ struct Connection {
 }
 
 impl External for Connection {
-    fn send(&self, request: Request<Bytes>) -> Fut<'_, Result<Response<ResponseBody>, String>> {
+    fn send(
+        &self,
+        request: Request<RequestBody>,
+    ) -> Fut<'_, Result<Response<ResponseBody>, String>> {
         Box::pin(async move {
+            let (head, body) = request.into_parts();
+            let body = match body {
+                RequestBody::Whole(bytes) => bytes,
+                RequestBody::Stream(chunks) => {
+                    let chunks: Vec<Bytes> = futures::TryStreamExt::try_collect(chunks).await?;
+                    chunks.concat().into()
+                }
+            };
+            let request = Request::from_parts(head, body);
             self.services.travel().await;
             let served = self.services.state().serve(&request);
             self.services.travel().await;

@@ -93,6 +93,7 @@ fn end_user_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<S
             "FLOWER_LIMIT_CALLER_RATE",
             users.requests_per_second.map(|rate| rate.to_string()),
         ),
+        ("FLOWER_PUBLIC_URL", users.public_url),
         ("FLOWER_CLIENT_ADDRESS_HEADER", users.client_address_header),
         (
             "FLOWER_CLIENT_ADDRESS_HOPS",

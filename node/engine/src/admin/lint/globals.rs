@@ -11,7 +11,7 @@ fn remedy(global: &str) -> Option<&'static str> {
         "setTimeout" | "setInterval" | "setImmediate" | "queueMicrotask" => {
             "declare a timer to run code later"
         }
-        "fetch" | "Request" | "Response" | "Headers" | "AbortController" => {
+        "fetch" | "Request" | "Response" | "Headers" | "AbortController" | "FormData" => {
             "call outside services from an action"
         }
         "Buffer" | "Blob" | "ReadableStream" | "SharedArrayBuffer" => {
@@ -19,8 +19,7 @@ fn remedy(global: &str) -> Option<&'static str> {
         }
         "process" => "declare a variable() or a secret(), and read it in an action",
         "localStorage" | "sessionStorage" => "keep state in a table",
-        "XMLHttpRequest" | "WebSocket" => "use fetch in an action",
-        "FormData" => "use URLSearchParams or JSON",
+        "XMLHttpRequest" | "WebSocket" | "EventSource" => "use fetch in an action",
         "Intl" => "format values in the client",
         "performance" | "Temporal" => "use Date",
         "require" => "use import",
@@ -28,6 +27,9 @@ fn remedy(global: &str) -> Option<&'static str> {
         "document"
         | "navigator"
         | "DOMParser"
+        | "CompressionStream"
+        | "FileReader"
+        | "MessageChannel"
         | "EventTarget"
         | "WebAssembly"
         | "WeakRef"

@@ -44,6 +44,14 @@ pub(super) fn add(
             problems.push(format!("'{name}' is not a valid name for an action or an endpoint; export it as `export const name = …`"));
         }
         check_function(manifest, &name, &action.signature(), problems);
+        let mut others = manifest.actions.iter();
+        if let Some(path) = &action.path
+            && let Some((other, _)) = others.find(|(_, other)| other.path == action.path)
+        {
+            problems.push(format!(
+                "endpoints '{other}' and '{name}' both have the path {path:.200}; change one of them"
+            ));
+        }
         if !action.endpoint {
             let queue = Declaration {
                 kind: Kind::Queue,

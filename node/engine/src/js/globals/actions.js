@@ -7,6 +7,7 @@
   const KIND = Symbol.for("flower.kind");
   const ENV = Symbol.for("flower.env");
   const MAX_STEP_NAME = 200;
+  const SERVICE = Object.freeze({ kind: "service", id: null, claims: Object.freeze({}) });
 
   /** @type {import("./tools").Bundle} */
   let bundle;
@@ -52,12 +53,29 @@
     throw new TypeError(`the options of ctx.${method}() are { ${known.join(", ")} }`);
   }
 
+  /**
+   * The user of the option `as`, for the node; undefined for the service. A missing user never
+   * stands for the service, because that would skip the access rule.
+   * @type {(method: string, as: Unchecked) => object | undefined}
+   */
+  function endUser(method, as) {
+    if (as === null || as?.kind === "anonymous") return { id: null, claims: "{}", hasToken: false };
+    if (as === SERVICE) return undefined;
+    const { id, claims = {} } = as ?? {};
+    if (typeof id !== "string" || id === "" || !id.isWellFormed() || typeof claims !== "object" || Array.isArray(claims)) {
+      throw new TypeError(`ctx.${method}(): as must be a user, { id, claims }, or null for an anonymous caller`);
+    }
+    // A copy of an authenticated user keeps its kind, and so the limits of its token.
+    return { id, claims: bundle.encode({ ...claims, sub: id }, "the claims of as"), hasToken: as.kind === "user" };
+  }
+
   /** @type {(kind: string) => (declaration: Unchecked, args?: unknown, options?: unknown) => Promise<unknown>} */
   const caller =
     (kind) =>
     async (declaration, args = {}, options = {}) => {
       if (declaration?.[KIND] !== kind) throw new TypeError(`ctx.${kind}() takes a ${kind} itself, as in ctx.${kind}(save, args)`);
-      const given = checked(kind, options, kind === "query" ? ["partition"] : ["partition", "key"]);
+      const { as, ...given } = checked(kind, options, kind === "query" ? ["partition", "as"] : ["partition", "key", "as"]);
+      const user = Object.hasOwn(/** @type {object} */ (options), "as") ? endUser(kind, as) : undefined;
       for (const [option, value] of Object.entries(given)) {
         if (typeof value !== "string") throw new TypeError(`ctx.${kind}(): ${option} must be a string, not ${typeof value}`);
         if (value === "" || !value.isWellFormed()) throw new TypeError(`ctx.${kind}(): ${option} must be valid, non-empty text`);
@@ -68,7 +86,7 @@
         const [step] = [...running].slice(-1);
         throw new TypeError(`${name} needs a key while step '${step}' runs, as in ctx.mutation(${name}, args, { key: ${JSON.stringify(step)} })`);
       }
-      return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given }));
+      return JSON.parse(await ask({ op: kind, name, args: bundle.encode(args, `the arguments of ${name}`), ...given, user }));
     };
 
   /** @type {(claims: Unchecked) => object} */
@@ -130,11 +148,12 @@
   }
 
   /** @param {Unchecked} start */
-  function context({ caller: who, partition, variables, job, stored }) {
+  function context({ caller: who, partition, variables, job, stored, publicUrl }) {
     return Object.freeze({
       ...actions.methods,
       [ENV]: Object.freeze(variables),
-      caller: typeof who === "string" ? bundle.deepFreeze({ kind: who, id: null, claims: {} }) : user(who),
+      caller: typeof who !== "string" ? user(who) : who === "service" ? SERVICE : Object.freeze({ ...SERVICE, kind: who }),
+      publicUrl: publicUrl ?? null,
       partition,
       job: job && Object.freeze({ ...job, idempotencyKey: stored?.idempotencyKey ?? undefined }),
       step: stepMethod(stored?.steps),
@@ -160,9 +179,7 @@
   async function run(start) {
     const { handler, allow, spec } = /** @type {Unchecked} */ (bundle.declared.get(start.name));
     const ctx = context(start);
-    if (spec.endpoint) {
-      return `r${JSON.stringify(actions.responseToWire(await handler(ctx, actions.requestFrom(start.input))))}`;
-    }
+    if (spec.endpoint) return `r${JSON.stringify(await actions.serve(handler, ctx, start.input))}`;
     const isDenied = typeof allow === "function" && typeof start.caller !== "string" && allow(ctx.caller, start.input) !== true;
     return isDenied ? "d" : `r${bundle.encode(await handler(ctx, start.input), "invalid result")}`;
   }

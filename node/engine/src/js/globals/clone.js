@@ -5,13 +5,14 @@
 
   const ERRORS = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError];
   const UNCLONEABLE = ["Function", "Symbol", "Promise", "WeakMap", "WeakSet", "Generator", "URL", "URLSearchParams"];
+  const WEB_TYPES = /^(Abort.*|Blob|.*Event|EventTarget|File|FormData|Headers|Request|Response|.*Stream)$/;
 
   /**
    * Copies a value that cannot contain itself; returns undefined for containers.
    * @type {(value: Unchecked, type: string, seen: Map<unknown, unknown>) => unknown}
    */
   function cloneLeaf(value, type, seen) {
-    if (UNCLONEABLE.includes(type) || type.endsWith(" Iterator")) {
+    if (UNCLONEABLE.includes(type) || WEB_TYPES.test(type) || type.endsWith(" Iterator")) {
       throw new DOMException(`a value of type ${type} cannot be cloned`, "DataCloneError");
     }
     if (type === "Date") return new Date(value.getTime());

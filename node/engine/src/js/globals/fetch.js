@@ -1,240 +1,205 @@
-// fetch, Headers, Request and Response. Bodies are held whole; the node does the networking.
+// fetch, Request and Response. The node does the networking.
 
 (/** @type {import("./tools").Tools} */ { hide, actions }) => {
   /** @typedef {import("./tools").Unchecked} Unchecked */
-  /** @typedef {import("./tools").WireBody} WireBody */
+  /** @typedef {import("./tools").Content} Content */
 
-  /** @param {unknown} name */
-  function headerName(name) {
-    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(`${name}`)) throw new TypeError(`'${name}' is not a valid header name`);
-    return `${name}`.toLowerCase();
+  const { bodies } = actions;
+  const { choice, expose, need, options: optionsOf } = actions.interfaces;
+  const NO_BODY = [204, 205, 304];
+  /** The options of a request with a fixed set of values. The first is the default. */
+  const CHOICES = Object.entries({
+    redirect: ["follow", "manual", "error"],
+    mode: ["cors", "no-cors", "same-origin"],
+    credentials: ["same-origin", "omit", "include"],
+    cache: ["default", "no-store", "reload", "no-cache", "force-cache", "only-if-cached"],
+    referrerPolicy: [
+      "",
+      "no-referrer",
+      "no-referrer-when-downgrade",
+      "same-origin",
+      "origin",
+      "strict-origin",
+      "origin-when-cross-origin",
+      "strict-origin-when-cross-origin",
+      "unsafe-url",
+    ],
+    duplex: ["half"],
+  });
+  const REQUEST_DEFAULTS = {
+    ...Object.fromEntries(CHOICES.map(([option, [first]]) => [option, first])),
+    url: "",
+    method: "GET",
+    integrity: "",
+    keepalive: false,
+    referrer: "about:client",
+    destination: "",
+    isReloadNavigation: false,
+    isHistoryNavigation: false,
+  };
+  const RESPONSE_DEFAULTS = { type: "default", url: "", redirected: false, status: 200, statusText: "" };
+  /** Marks the arguments of a constructor as the finished state of its message. */
+  const INTERNAL = Symbol();
+
+  /** @type {(message: Unchecked) => { headers: Headers, content: Content | null, [field: string]: Unchecked }} */
+  let stateOf;
+
+  /** @param {Message} message */
+  async function textOf(message) {
+    const body = await bodies.read(stateOf(message).content);
+    return typeof body === "string" ? body.replace(/^\ufeff/, "") : new TextDecoder().decode(body);
   }
 
-  /** @type {(name: unknown, value: unknown) => [string, string]} */
-  function header(name, value) {
-    const text = `${value}`.replace(/^[\t\n\r ]+|[\t\n\r ]+$/g, "");
-    if (/[^\t -~\x80-\xff]/.test(text)) {
-      throw new TypeError(`header ${name} has a control character or one beyond Latin-1; encode the value`);
-    }
-    return [headerName(name), text];
-  }
-
-  class Headers {
-    /** @type {[string, string][]} */
-    #list = [];
-    /** @param {Unchecked} [init] */
-    constructor(init = []) {
-      if (typeof init !== "object" || init === null) throw new TypeError("headers must be an object or a list of pairs");
-      for (const [name, value] of Symbol.iterator in init ? init : Object.entries(init)) this.append(name, value);
-    }
-    /** @param {string} name */
-    #values(name) {
-      const key = headerName(name);
-      return this.#list.filter(([other]) => other === key).map(([, value]) => value);
-    }
-    /** @type {(name: string, value: string) => void} */
-    append(name, value) {
-      this.#list.push(header(name, value));
-    }
-    /** @type {(name: string, value: string) => void} */
-    set(name, value) {
-      const entry = header(name, value);
-      this.delete(name);
-      this.#list.push(entry);
-    }
-    /** @param {string} name */
-    delete(name) {
-      const key = headerName(name);
-      this.#list = this.#list.filter(([other]) => other !== key);
-    }
-    /** @param {string} name */
-    has(name) {
-      return this.#values(name).length > 0;
-    }
-    /** @param {string} name */
-    get(name) {
-      return this.has(name) ? this.#values(name).join(name.toLowerCase() === "cookie" ? "; " : ", ") : null;
-    }
-    getSetCookie() {
-      return this.#values("set-cookie");
-    }
-    /** @returns {Generator<[string, string]>} */
-    *entries() {
-      for (const name of [...new Set(this.#list.map(([name]) => name))].sort()) {
-        for (const value of name === "set-cookie" ? this.getSetCookie() : [`${this.get(name)}`]) yield [name, value];
-      }
-    }
-    *keys() {
-      for (const [name] of this) yield name;
-    }
-    *values() {
-      for (const [, value] of this) yield value;
-    }
-    /** @type {(callback: (value: string, name: string, headers: Headers) => void, self?: unknown) => void} */
-    forEach(callback, self) {
-      for (const [name, value] of this) callback.call(self, value, name, this);
-    }
-    [Symbol.iterator]() {
-      return this.entries();
-    }
-  }
-
-  /** @type {(body: WireBody) => Uint8Array} */
-  function bytesOf(body) {
-    if (body === null) return new Uint8Array();
-    return "text" in body ? new TextEncoder().encode(body.text) : /** @type {Unchecked} */ (Uint8Array).fromBase64(body.base64);
-  }
-
-  /** @type {(content: Content) => WireBody} */
-  let peek;
-
-  /** The `body` of a message. It can be passed to another message, or read as a single chunk. */
-  class Content {
-    #wire;
-    used = false;
-    static {
-      peek = (content) => {
-        if (content.used) throw new TypeError("the body has already been read; clone() the message first");
-        return content.#wire;
-      };
-    }
-    /** @param {WireBody} wire */
-    constructor(wire) {
-      this.#wire = wire;
-    }
-    async *[Symbol.asyncIterator]() {
-      yield bytesOf(consume(this));
-    }
-    getReader() {
-      const chunks = this[Symbol.asyncIterator]();
-      return { read: () => chunks.next(), cancel: () => this.cancel(), releaseLock() {} };
-    }
-    async cancel() {
-      this.used = true;
-    }
-  }
-
-  /** @param {Content | null} content */
-  function consume(content) {
-    if (content === null) return null;
-    const wire = peek(content);
-    content.used = true;
-    return wire;
-  }
-
-  /** @type {(wire: WireBody) => Content | null} */
-  const contentOf = (wire) => wire && new Content(wire);
-
-  /**
-   * Converts a body, and sets its default content type.
-   * @param {unknown} body
-   * @param {Headers} headers
-   * @returns {WireBody}
-   */
-  function extract(body, headers) {
-    if (body === undefined || body === null) return null;
-    if (body instanceof Content) return consume(body);
-    if (body instanceof ArrayBuffer || ArrayBuffer.isView(body)) {
-      const bytes = body instanceof ArrayBuffer ? new Uint8Array(body) : new Uint8Array(body.buffer, body.byteOffset, body.byteLength);
-      return { base64: /** @type {Unchecked} */ (bytes).toBase64() };
-    }
-    const isForm = body instanceof URLSearchParams;
-    if (typeof body === "object" && !isForm) {
-      throw new TypeError("a body must be a string, bytes or URLSearchParams; use JSON.stringify() or Response.json()");
-    }
-    const type = isForm ? "application/x-www-form-urlencoded" : "text/plain";
-    if (!headers.has("content-type")) headers.set("content-type", `${type};charset=UTF-8`);
-    return { text: `${body}`.toWellFormed() };
+  /** @param {Message} message */
+  async function bytesOf(message) {
+    const body = await bodies.read(stateOf(message).content);
+    return typeof body === "string" ? new TextEncoder().encode(body) : body;
   }
 
   class Message {
-    constructor(/** @type {Headers} */ headers, /** @type {unknown} */ body) {
-      this.headers = headers;
-      this.body = contentOf(extract(body, headers));
+    #state;
+    static {
+      stateOf = (message) => message.#state;
+    }
+    /** @param {Unchecked} state */
+    constructor(state) {
+      this.#state = state;
+    }
+    get headers() {
+      return this.#state.headers;
+    }
+    get body() {
+      return this.#state.content?.stream ?? null;
     }
     get bodyUsed() {
-      return this.body?.used ?? false;
+      return this.#state.content?.isUsed ?? false;
     }
-    async bytes() {
-      return bytesOf(consume(this.body));
+    bytes() {
+      return bytesOf(this);
     }
     async arrayBuffer() {
-      return (await this.bytes()).buffer;
+      return (await bytesOf(this)).buffer;
     }
-    async text() {
-      const wire = consume(this.body);
-      return wire && "text" in wire ? wire.text.replace(/^\ufeff/, "") : new TextDecoder().decode(bytesOf(wire));
+    text() {
+      return textOf(this);
     }
     async json() {
-      return JSON.parse(await this.text());
+      return JSON.parse(await textOf(this));
+    }
+    async blob() {
+      const bytes = await bytesOf(this);
+      return new Blob([bytes], { type: this.headers.get("content-type")?.replace(/\s*;\s*/g, ";") ?? "" });
     }
     async formData() {
-      throw new TypeError("formData() is not available; read a form with new URLSearchParams(await request.text())");
+      return actions.forms.decode(await bytesOf(this), this.headers.get("content-type") ?? "");
     }
   }
 
-  /** @type {(message: Message) => Content | null} */
-  const copyBody = ({ body }) => body && new Content(peek(body));
+  /**
+   * Converts a body, and sets its default content type.
+   * @type {(body: unknown, headers: Headers) => Content | null}
+   */
+  function contentOf(body, headers) {
+    const { content, type } = bodies.extract(body);
+    if (type && !headers.has("content-type")) headers.set("content-type", type);
+    return content;
+  }
+
+  /** @param {Message} message */
+  function copyOf(message) {
+    const state = stateOf(message);
+    return { ...state, content: state.content?.copy() ?? null, headers: new Headers(state.headers) };
+  }
+
+  /** @param {unknown} given */
+  function methodOf(given) {
+    const method = `${given}`.toUpperCase();
+    if (!/^[\w!#$%&'*+.^`|~-]+$/.test(method) || ["CONNECT", "TRACE", "TRACK"].includes(method)) {
+      throw new TypeError(`the method '${given}' is not supported`);
+    }
+    return method;
+  }
+
+  /** @param {unknown} input */
+  function urlOf(input) {
+    const url = new URL(`${input}`);
+    if (url.username || url.password) throw new TypeError("a URL cannot have a user name or password; send an Authorization header");
+    return url.href;
+  }
+
+  /** @type {(input: unknown, init: Unchecked) => object} */
+  function requestState(input, init) {
+    const base = input instanceof Request ? stateOf(input) : undefined;
+    /** @type {Unchecked} */
+    const state = base ? { ...base } : { ...REQUEST_DEFAULTS, url: urlOf(input), content: null };
+    for (const [option, allowed] of CHOICES) if (init[option] !== undefined) state[option] = choice(init[option], allowed, option);
+    const { method, integrity, keepalive, referrer, signal, headers = base?.headers, body } = init;
+    if (method !== undefined && method !== null) state.method = methodOf(method);
+    if (integrity !== undefined) state.integrity = `${integrity ?? ""}`;
+    if (keepalive !== undefined) state.keepalive = !!keepalive;
+    if (referrer !== undefined) state.referrer = `${referrer}`;
+    if (signal !== undefined) {
+      if (signal && typeof signal.addEventListener !== "function") throw new TypeError("signal must be an AbortSignal");
+      state.getSignal = () => signal || undefined;
+    }
+    state.headers = new Headers(headers ?? undefined);
+    const content = contentOf(body, state.headers);
+    if ((content ?? state.content) && (state.method === "GET" || state.method === "HEAD")) {
+      throw new TypeError(`a ${state.method} request cannot have a body; set the method`);
+    }
+    state.content = content ?? (state.content && bodies.of(state.content.take()));
+    return state;
+  }
 
   class Request extends Message {
-    /**
-     * @param {unknown} input
-     * @param {Unchecked} [init]
-     */
-    constructor(input, init = {}) {
-      const base = input instanceof Request ? input : undefined;
-      super(new Headers(init?.headers ?? base?.headers), init?.body ?? base?.body);
-      /** @type {string} */
-      this.url = base?.url ?? new URL(`${input}`).href;
-      /** @type {string} */
-      this.method = `${init?.method ?? base?.method ?? "GET"}`.toUpperCase();
-      /** @type {string} */
-      this.redirect = init?.redirect ?? base?.redirect ?? "follow";
-      /** @type {string} */
-      this.integrity = `${init?.integrity ?? base?.integrity ?? ""}`;
-      /** @type {AbortSignal} */
-      this.signal = init?.signal ?? base?.signal ?? new AbortController().signal;
-      if (this.body && (this.method === "GET" || this.method === "HEAD")) {
-        throw new TypeError(`a ${this.method} request cannot have a body; set the method`);
+    /** @type {AbortSignal | undefined} */
+    #signal;
+    /** @param {Unchecked[]} args */
+    constructor(...args) {
+      need(args, 1, "Request");
+      super(args[0] === INTERNAL ? args[1] : requestState(args[0], optionsOf(args[1], "a request")));
+    }
+    get signal() {
+      if (!this.#signal) {
+        const given = stateOf(this).getSignal?.();
+        this.#signal = !given || given instanceof AbortSignal ? AbortSignal.any(given ? [given] : []) : given;
       }
-      if (!["follow", "manual", "error"].includes(this.redirect)) {
-        throw new TypeError('redirect must be "follow", "manual" or "error"');
-      }
+      return this.#signal;
     }
     clone() {
-      return new Request(this, { body: copyBody(this) });
+      return new Request(INTERNAL, copyOf(this));
     }
+  }
+
+  /** @type {(body: unknown, init: Unchecked) => object} */
+  function responseState(body, init) {
+    const [status, headers] = [Number(init.status ?? 200), new Headers(init.headers ?? undefined)];
+    if (!(Number.isInteger(status) && status >= 200 && status <= 599)) {
+      throw new RangeError("the status of a response must be an integer from 200 to 599");
+    }
+    const content = contentOf(body, headers);
+    if (content && NO_BODY.includes(status)) throw new TypeError(`a response with status ${status} cannot have a body`);
+    return { ...RESPONSE_DEFAULTS, status, statusText: `${init.statusText ?? ""}`, headers, content };
   }
 
   class Response extends Message {
-    url = "";
-    redirected = false;
-    type = "default";
     /**
      * @param {unknown} [body]
-     * @param {Unchecked} [init]
+     * @param {unknown} [init]
      */
-    constructor(body, init = {}) {
-      super(new Headers(init?.headers), body);
-      this.status = Number(init?.status ?? 200);
-      this.statusText = `${init?.statusText ?? ""}`;
-      if (!(Number.isInteger(this.status) && this.status >= 200 && this.status <= 599)) {
-        throw new RangeError("the status of a response must be an integer from 200 to 599");
-      }
-      if (this.body && [204, 205, 304].includes(this.status)) {
-        throw new TypeError(`a response with status ${this.status} cannot have a body`);
-      }
+    constructor(body = null, init = undefined) {
+      super(body === INTERNAL ? init : responseState(body, optionsOf(init, "a response")));
     }
     get ok() {
-      return this.status < 300;
+      const { status } = stateOf(this);
+      return status >= 200 && status < 300;
     }
     clone() {
-      const { url, redirected } = this;
-      return Object.assign(new Response(copyBody(this), this), { url, redirected });
+      return new Response(INTERNAL, copyOf(this));
     }
     /** @type {(value: unknown, init?: Unchecked) => Response} */
-    static json(value, init = {}) {
-      const [text, headers] = [JSON.stringify(value), new Headers(init?.headers)];
+    static json(value, init = undefined) {
+      const [text, headers] = [JSON.stringify(value), new Headers(init?.headers ?? undefined)];
       if (text === undefined) throw new TypeError("Response.json() takes a value that JSON can represent");
       if (!headers.has("content-type")) headers.set("content-type", "application/json");
       return new Response(text, { status: init?.status, statusText: init?.statusText, headers });
@@ -244,29 +209,57 @@
       if (![301, 302, 303, 307, 308].includes(status)) throw new RangeError(`${status} is not the status of a redirect`);
       return new Response(null, { status, headers: { location: `${url}` } });
     }
+    static error() {
+      return new Response(INTERNAL, { ...RESPONSE_DEFAULTS, type: "error", status: 0, headers: new Headers(), content: null });
+    }
   }
 
-  /** @type {(input: unknown, init?: unknown) => Promise<Response>} */
-  async function fetch(input, init) {
-    const { method, url, redirect, integrity, headers, body, signal } = new Request(input, init);
-    const what = { op: "fetch", method, url, redirect, integrity, headers: [...headers], body: consume(body) };
-    const received = await actions.request(what, signal).catch((error) => {
-      throw signal.aborted ? signal.reason : Object.assign(new TypeError(error.message), { code: error.code });
-    });
-    const response = new Response(null, { headers: received.headers });
-    const { status, statusText, redirected } = received;
-    return Object.assign(response, { status, statusText, redirected, url: received.url, body: contentOf(received.body) });
+  for (const [type, fields] of /** @type {const} */ ([[Request, REQUEST_DEFAULTS], [Response, RESPONSE_DEFAULTS]])) {
+    for (const field of Object.keys(fields)) {
+      Object.defineProperty(type.prototype, field, {
+        get() {
+          return stateOf(this)[field];
+        },
+        configurable: true,
+      });
+    }
   }
 
-  actions.requestFrom = ({ method, url, headers, body }) => {
-    const request = Object.assign(new Request(url, { method, headers }), { body: contentOf(body) });
-    return /** @type {Unchecked} */ (request);
-  };
-  actions.responseToWire = (response) => {
-    if (!(response instanceof Response)) throw new TypeError("an endpoint must return a Response");
-    return { status: response.status, headers: [...response.headers], body: consume(response.body) };
-  };
+  /** @type {import("./tools").Actions["responseFrom"]} */
+  function responseFrom({ headers, body, ...fields }, origin) {
+    const content = body && bodies.of({ wire: body, ...origin });
+    return /** @type {Unchecked} */ (new Response(INTERNAL, { ...RESPONSE_DEFAULTS, ...fields, headers: new Headers(headers), content }));
+  }
 
-  for (const type of [Headers, Request, Response]) hide(type.prototype, Symbol.toStringTag, type.name);
-  for (const made of [fetch, Headers, Request, Response]) hide(globalThis, made.name, made);
+  /** @type {(input: unknown, init?: unknown) => Promise<unknown>} */
+  async function fetch(input, init = undefined) {
+    const { method, url, redirect, integrity, headers, content, getSignal } = stateOf(new Request(input, init));
+    const [what, signal] = [{ op: "fetch", method, url, redirect, integrity, headers: [...headers] }, getSignal?.()];
+    /** @param {import("./tools").WireBody} body */
+    const request = (body) =>
+      actions.request({ ...what, body }, signal).catch((error) => {
+        throw signal?.aborted ? signal.reason : Object.assign(new TypeError(error.message), { code: error.code });
+      });
+    const received = await bodies.send(content, request).result;
+    const stream = received.body?.stream;
+    if (stream !== undefined && signal) {
+      const discard = () => void actions.request({ op: "stream", method: "discard", stream });
+      if (signal.aborted) discard();
+      signal.addEventListener("abort", discard);
+    }
+    const isEmpty = method === "HEAD" || NO_BODY.includes(received.status);
+    const body = received.body ?? (isEmpty ? null : { text: "" });
+    return responseFrom({ ...received, type: "basic", url: received.url.split("#")[0], body }, { signal });
+  }
+
+  actions.responseFrom = responseFrom;
+  actions.requestFrom = ({ method, url, headers, body }, getSignal) => {
+    // The endpoint's own limit applies to a body that is streamed.
+    const content = body && bodies.of({ wire: body, isUnlimited: true });
+    return /** @type {Unchecked} */ (new Request(INTERNAL, { ...REQUEST_DEFAULTS, method, url, headers: new Headers(headers), content, getSignal }));
+  };
+  actions.contentOf = (message) => stateOf(message).content;
+
+  expose(Request, Response);
+  hide(globalThis, "fetch", fetch);
 };

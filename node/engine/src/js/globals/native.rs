@@ -1,4 +1,4 @@
-//! The native half of `URL`, `TextEncoder`, `TextDecoder` and `crypto`. The scripts charge gas and
+//! The native half of `URL`, `TextEncoder`, `TextDecoder`, forms and `crypto`. The scripts charge gas and
 //! bound the arguments; see `tools.d.ts` for the signatures.
 
 use std::{cell::RefCell, rc::Rc};
@@ -11,6 +11,7 @@ use rand_chacha::{
 use rquickjs::{ArrayBuffer, Ctx, Error, Exception, Function, Object};
 use url::{Url, form_urlencoded, quirks};
 
+use super::multipart;
 use crate::js::{host::Slot, meter::Meter};
 
 /// The generator behind `crypto`. It is independent of the 64-bit seed of a call.
@@ -76,6 +77,7 @@ pub(super) fn functions<'js>(
         ("parseUrl", Function::new(ctx.clone(), parse_url)),
         ("changeUrl", Function::new(ctx.clone(), change_url)),
         ("parsePair", Function::new(ctx.clone(), parse_pair)),
+        ("parseForm", Function::new(ctx.clone(), parse_form)),
     ] {
         native.set(name, function?)?;
     }
@@ -84,6 +86,27 @@ pub(super) fn functions<'js>(
 
 fn encoding(label: String) -> Option<String> {
     Encoding::for_label_no_replacement(label.as_bytes()).map(|found| found.name().to_lowercase())
+}
+
+fn parse_form<'js>(
+    ctx: Ctx<'js>,
+    body: ArrayBuffer<'js>,
+    content_type: String,
+) -> Result<Vec<Object<'js>>, Error> {
+    // SAFETY: no script runs while the bytes are borrowed.
+    let body = bytes::Bytes::copy_from_slice(unsafe { body.as_bytes() }.unwrap_or_default());
+    let parts = multipart::parse(body, &content_type).map_err(|why| {
+        Exception::throw_type(&ctx, &format!("the multipart body is invalid: {why:.150}"))
+    })?;
+    let object = |part: multipart::Part| {
+        let object = Object::new(ctx.clone())?;
+        object.set("name", part.name)?;
+        object.set("fileName", part.file_name)?;
+        object.set("type", part.content_type)?;
+        object.set("bytes", ArrayBuffer::new_copy(ctx.clone(), &part.bytes)?)?;
+        Ok(object)
+    };
+    parts.into_iter().map(object).collect()
 }
 
 fn parse_pair(pair: String) -> Vec<String> {

@@ -29,11 +29,68 @@ export interface Tools {
     parseUrl(input: string, base: string | undefined): string[] | undefined;
     changeUrl(href: string, part: string, value: string): string[] | undefined;
     parsePair(pair: string): string[];
+    /** Throws if the body is not a complete form. */
+    parseForm(body: ArrayBuffer, contentType: string): { name: string; fileName?: string; type?: string; bytes: ArrayBuffer }[];
   };
 }
 
-/** A body as the node sends and receives it. */
-export type WireBody = { text: string } | { base64: string } | null;
+/** A body as the node sends and receives it: whole, as a source that the node holds, or as a pipe that a script writes. */
+export type WireBody = { text: string } | { base64: string } | { stream: number } | { pipe: number } | null;
+
+/** A body that no code has read yet. */
+export interface Origin {
+  wire: WireBody;
+  /** Aborts reading it. */
+  signal?: AbortSignal;
+  /** Whether only the heap limits reading a source whole. */
+  isUnlimited?: boolean;
+}
+
+/** The body of a request or a response. */
+export interface Content {
+  readonly stream: ReadableStream;
+  readonly isUsed: boolean;
+  /** Marks it as used. */
+  take(): Origin | ReadableStream;
+  copy(): Content;
+}
+
+export interface Bodies {
+  of(value: Origin | ReadableStream): Content;
+  /** Converts whatever `fetch` accepts as a body. */
+  extract(body: Unchecked): { content: Content | null; type?: string };
+  /** The bytes of a body that is whole. */
+  bytesOf(wire: WireBody): Uint8Array<ArrayBuffer>;
+  read(content: Content | null): Promise<string | Uint8Array<ArrayBuffer>>;
+  /** Makes a request that takes a body. `sent` resolves once a stream has been written or cancelled. */
+  send(content: Content | null, request: (wire: WireBody) => Promise<Unchecked>): { result: Promise<Unchecked>; sent?: Promise<void> };
+}
+
+export interface Pipes {
+  open(): number;
+  /** Resolves to false if the reader is gone. */
+  write(pipe: number, bytes: Uint8Array): Promise<boolean>;
+  end(pipe: number, error?: string): Promise<void>;
+  /** Writes a stream to a new pipe, which `send` hands to the node. */
+  pump(stream: ReadableStream, send: (wire: WireBody) => Promise<unknown>): Promise<void>;
+  fromBytes(load: () => Uint8Array): ReadableStream;
+  /** Reads the source with this number. */
+  fromNode(number: number | Promise<number>, signal?: AbortSignal): ReadableStream;
+}
+
+export interface Interfaces {
+  /** Makes classes global, with their tags and enumerable members. */
+  expose(...types: { name: string; prototype: object }[]): void;
+  /** Gives a class `entries`, `keys`, `values` and `forEach`. */
+  iterable(type: { name: string; prototype: object }, pairsOf: (owner: unknown) => [string, unknown][]): void;
+  /** Throws if there are too few arguments. */
+  need(given: unknown[], count: number, method: string): void;
+  options(value: unknown, what: string): Unchecked;
+  choice(value: unknown, allowed: string[], option: string): string;
+  /** A view of a buffer or another view; undefined for anything else. */
+  bytesOf(value: unknown): Uint8Array<ArrayBuffer> | undefined;
+  concat(chunks: Uint8Array[]): Uint8Array<ArrayBuffer>;
+}
 
 /** The node's report of a failed request. */
 export interface WireError {
@@ -64,7 +121,12 @@ export interface Bundle {
 }
 
 export interface Actions {
-  // events.js
+  interfaces: Interfaces;
+  // requests.js
+  /** The time at which the action started. */
+  startedAt?: number;
+  /** Runs a callback whose exception ends the action. */
+  guarded(callback: () => void): void;
   /** Asks the node to do something. The promise rejects with a `WireError`, or the signal's reason. */
   request(what: object, signal?: AbortSignal | null): Promise<Unchecked>;
   /** Starts accepting requests. `fail` receives the exceptions of timers and listeners. */
@@ -72,9 +134,23 @@ export interface Actions {
   settle(id: number, value: unknown, error: WireError | undefined): void;
   /** Takes the requests and cancellations since the last time. */
   take(): { requests: object[]; cancelled: number[] };
+  // Only in isolates that have streams.
+  /** The exports of web-streams-polyfill. */
+  streams: Record<string, unknown>;
+  pipes: Pipes;
+  blobBytes(blob: unknown): Uint8Array<ArrayBuffer>;
+  forms: {
+    encode(form: FormData): { bytes: Uint8Array; type: string };
+    /** The bytes must fill their buffer. */
+    decode(bytes: Uint8Array<ArrayBuffer>, contentType: string): FormData;
+  };
+  bodies: Bodies;
   // fetch.js
-  requestFrom(message: WireMessage): Request;
-  responseToWire(response: unknown): WireMessage;
+  requestFrom(message: WireMessage, getSignal: () => AbortSignal): Request;
+  responseFrom(message: WireMessage, origin?: Omit<Origin, "wire">): Response;
+  contentOf(message: Request | Response): Content | null;
+  // endpoint.js
+  serve(handler: Method, context: object, request: Unchecked): Promise<WireMessage>;
   // actions.js
   /** Like `request`, but rejects with a `CallError` or a declared fault. */
   ask(what: object): Promise<Unchecked>;

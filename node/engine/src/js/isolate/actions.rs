@@ -35,6 +35,7 @@ impl Isolate {
         if let Err(failure) = self.advance(run, resumes, deadline, &mut step) {
             step.outcome = Some(Err(self.failed(failure)));
         }
+        run.is_low_on_gas = self.meter.is_half_spent();
         self.spent |= self.meter.stopped().is_some() || self.engine.has_jobs();
         for line in self.meter.console.borrow_mut().iter_mut().skip(run.lines) {
             let text = std::mem::take(&mut line.text);
@@ -67,7 +68,7 @@ impl Isolate {
         } else {
             self.replay(run, deadline)?;
         }
-        while run.delivered < run.events.len() && step.outcome.is_none() {
+        while run.delivered < run.forgotten + run.events.len() && step.outcome.is_none() {
             let json = self.deliver(run, run.delivered)?;
             run.effects = xxh3_64_with_seed(json.as_bytes(), run.effects);
             run.delivered += 1;
@@ -110,7 +111,7 @@ impl Isolate {
     }
 
     fn deliver(&mut self, run: &Run, number: usize) -> Result<String, Failure> {
-        let (now_ms, event) = &run.events[number];
+        let (now_ms, event) = &run.events[number - run.forgotten];
         // Hashed, so that `Math.random` reveals nothing of the key behind `crypto`.
         let seed = <sha2::Sha256 as sha2::Digest>::digest(
             [&run.entropy[..], &number.to_le_bytes()].concat(),

@@ -39,7 +39,7 @@ impl Inspection {
         let meter = Rc::new(Meter::new(limits));
         let slot: Slot = Rc::new(RefCell::new(None));
         meter.begin(limits, deadline);
-        let engine = Engine::new(&meter, &slot, source)?;
+        let engine = Engine::new(&meter, &slot, crate::js::globals::Globals::of(source))?;
         engine.load(source)?;
         let manifest = bundle::manifest(&engine.describe()?, origin)?;
         // Do everything that an isolate does, so that a bundle that passes inspection can be served.

@@ -9,7 +9,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use dns_lookup::{AddrInfoHints, SockType};
 use flower_api::egress::Policy;
 use futures::{StreamExt, TryStreamExt};
@@ -17,7 +16,7 @@ use http_body_util::BodyExt;
 use reqwest::{Certificate, Client, dns};
 use tokio::sync::Mutex;
 
-use super::ResponseBody;
+use super::{RequestBody, ResponseBody};
 use crate::{
     config::AppOptions,
     env::{Env, LaneId, Mono, tls::files},
@@ -60,8 +59,12 @@ impl HttpClient {
 
     pub async fn send(
         &self,
-        request: http::Request<Bytes>,
+        request: http::Request<RequestBody>,
     ) -> Result<http::Response<ResponseBody>, String> {
+        let request = request.map(|body| match body {
+            RequestBody::Whole(bytes) => reqwest::Body::from(bytes),
+            RequestBody::Stream(chunks) => reqwest::Body::wrap_stream(chunks),
+        });
         let request = reqwest::Request::try_from(request).map_err(cause)?;
         let host = request.url().host_str().unwrap_or_default();
         if let Ok(address) = host.trim_matches(['[', ']']).parse::<IpAddr>() {

@@ -64,7 +64,10 @@ impl Isolates {
         let at = (shared.iter()).position(|isolate| isolate.deployment().hash == deployment.hash);
         let kept = (at.map(|at| shared.remove(at))).filter(|isolate| isolate.can_take_turn(run));
         self.actions.unload(budget, 0);
-        let mut isolate = match kept.map_or_else(|| self.load(deployment.clone()), Ok) {
+        let mut isolate = match kept.map_or_else(
+            || self.load_with(deployment.clone(), Isolate::for_actions),
+            Ok,
+        ) {
             Ok(isolate) => isolate,
             Err(error) => return not_loaded(error),
         };
@@ -90,7 +93,7 @@ impl Isolates {
         let mut isolate = match at {
             Some(at) => self.actions.own.swap_remove(at).1,
             None if !run.is_replayable() => return None,
-            None => match self.load(deployment.clone()) {
+            None => match self.load_with(deployment.clone(), Isolate::for_actions) {
                 Ok(isolate) => isolate,
                 Err(error) => return Some(not_loaded(error)),
             },

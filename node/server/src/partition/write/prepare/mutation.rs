@@ -87,7 +87,7 @@ pub(super) fn mutate(
 
 /// An action repeats the keys that it derives, and never those with a time.
 fn is_repeatable(call: &Mutation) -> bool {
-    call.caller == Caller::Action && call.key.time_ms().is_none()
+    call.scope.subject == "action" && call.key.time_ms().is_none()
 }
 
 /// The response to a call whose key is not new.

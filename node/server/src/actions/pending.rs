@@ -1,0 +1,276 @@
+//! The unfinished requests and timers of one action.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use flower_api::{actions::DIFFERENT_ARGUMENTS, logs::Line, wire::code};
+use flower_engine::js::action::Failed;
+use futures::{
+    StreamExt,
+    future::{AbortHandle, Abortable},
+    stream::FuturesUnordered,
+};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+
+use super::{
+    calls,
+    requests::{Context, Outcome, Request},
+};
+use crate::env::{Fut, Mono};
+
+/// Requests of one action, apart from timers and the reads and writes of streams.
+const MAX_REQUESTS: usize = 1_000;
+/// Timers that one action has set at a time.
+const MAX_TIMERS: usize = 1_000;
+
+/// The id of a finished request, with its outcome or with a failure that the action cannot catch.
+type Completion = (u64, Result<Outcome, Failed>);
+
+/// A request that the action waits for.
+struct Awaited {
+    abort: AbortHandle,
+    /// Describes it in errors.
+    what: Option<String>,
+    kind: RequestKind,
+}
+
+/// Decides what becomes of a request that is unfinished when its action ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RequestKind {
+    /// It finishes, because cancelling it would leave its outcome open.
+    Write,
+    /// It is cancelled with a warning, because it may be a forgotten `await`.
+    Fetch,
+    /// It is cancelled.
+    Other,
+}
+
+/// The unfinished requests of an action. Dropping this cancels them.
+pub(super) struct Pending {
+    context: Arc<Context>,
+    running: FuturesUnordered<Abortable<Fut<'static, Completion>>>,
+    awaited: BTreeMap<u64, Awaited>,
+    /// The lasting idempotency keys of its mutations, with hashes of their arguments.
+    keys: BTreeMap<String, [u8; 32]>,
+    /// By time and then by id, which is the order in which they must fire.
+    timers: BTreeSet<(Mono, u64)>,
+    /// The number of requests that [`MAX_REQUESTS`] limits.
+    count: usize,
+    has_started: bool,
+    has_streamed: bool,
+}
+
+impl Pending {
+    pub fn new(context: Arc<Context>) -> Self {
+        Self {
+            context,
+            running: FuturesUnordered::new(),
+            awaited: BTreeMap::new(),
+            keys: BTreeMap::new(),
+            timers: BTreeSet::new(),
+            count: 0,
+            has_started: false,
+            has_streamed: false,
+        }
+    }
+
+    /// Starts new requests and cancels others.
+    pub fn update(&mut self, requests: Vec<Value>, cancelled: &[u64]) -> Result<(), Failed> {
+        let is_counted = |request: &&Value| request["op"] != "sleep" && request["op"] != "stream";
+        self.has_started |= !requests.is_empty();
+        self.count += requests.iter().filter(is_counted).count();
+        if self.count > MAX_REQUESTS {
+            return Err(self.broken(format!(
+                "it made more than {MAX_REQUESTS} calls, fetches and crypto operations; split the work into scheduled actions"
+            )));
+        }
+        let now = self.context.actions.node.group.now();
+        for request in requests {
+            let id = request["id"].as_u64().unwrap_or_default();
+            if request["op"] == "sleep" {
+                let delay = Duration::from_millis(request["ms"].as_u64().unwrap_or_default());
+                self.timers.insert((now + delay, id));
+            } else {
+                self.start(id, request)?;
+            }
+        }
+        if !cancelled.is_empty() {
+            let ids = BTreeSet::from_iter(cancelled);
+            self.timers.retain(|(_, id)| !ids.contains(id));
+        }
+        let cancelled = cancelled.iter().filter_map(|id| self.awaited.remove(id));
+        cancelled.for_each(|request| request.abort.abort());
+        match self.timers.len() > MAX_TIMERS {
+            true => Err(self.broken(format!(
+                "it has set more than {MAX_TIMERS} timers at a time; clear those that it no longer needs"
+            ))),
+            false => Ok(()),
+        }
+    }
+
+    fn start(&mut self, id: u64, request: Value) -> Result<(), Failed> {
+        let bytes = [
+            &request["args"],
+            &request["data"],
+            &request["result"],
+            &request["body"]["text"],
+            &request["body"]["base64"],
+        ];
+        let bytes = bytes
+            .iter()
+            .filter_map(|text| text.as_str())
+            .map(str::len)
+            .sum();
+        let memory = self.context.memory.reserve_now(bytes)?;
+        let request: Request = serde_json::from_value(request)
+            .map_err(|why| self.broken(format!("it passed an invalid option: {why}")))?;
+        let what = match &request {
+            Request::Mutation(call) => {
+                self.check_key(call)?;
+                Some(format!("mutation {}", call.name))
+            }
+            Request::CreatePartition { .. } => Some("createPartition".to_owned()),
+            Request::Query(call) => Some(format!("query {}", call.name)),
+            Request::Fetch(_) => Some("a fetch".to_owned()),
+            Request::Crypto(_) => Some("a crypto operation".to_owned()),
+            Request::Password(_) => Some("a password hash".to_owned()),
+            Request::Authenticate { .. } => Some("authenticate".to_owned()),
+            Request::SaveStep { name, .. } => Some(format!("the commit of step '{name}'")),
+            Request::EnableSteps | Request::RejectStep { .. } => Some("a step".to_owned()),
+            Request::Stream(_) | Request::Decompress { .. } => Some("a body".to_owned()),
+            Request::Respond(_) => Some("the end of its response".to_owned()),
+            Request::Disconnect => None,
+        };
+        self.has_streamed |= matches!(request, Request::Stream(_));
+        let kind = match request {
+            Request::Mutation(_) | Request::CreatePartition { .. } | Request::SaveStep { .. } => {
+                RequestKind::Write
+            }
+            Request::Fetch(_) => RequestKind::Fetch,
+            _ => RequestKind::Other,
+        };
+        let (context, (abort, registration)) = (self.context.clone(), AbortHandle::new_pair());
+        let task = async move {
+            let _held = memory;
+            (id, context.perform(request).await)
+        };
+        self.running
+            .push(Abortable::new(Box::pin(task), registration));
+        self.awaited.insert(id, Awaited { abort, what, kind });
+        Ok(())
+    }
+
+    /// A retry recognizes a mutation by its name and key, so two calls must differ in those.
+    fn check_key(&mut self, mutation: &calls::Call) -> Result<(), Failed> {
+        let Some(key) = mutation.lasting_key(&self.context.call) else {
+            return Ok(());
+        };
+        let (name, args) = (
+            &mutation.name,
+            <[u8; 32]>::from(Sha256::digest(&mutation.args)),
+        );
+        match (self.keys.insert(key, args), &mutation.key) {
+            (Some(_), None) => Err(self.broken(format!(
+                "it called {name} twice. In a scheduled action, give each call a key that is the same \
+                 in every attempt: ctx.mutation({name}, args, {{ key: item.id }})"
+            ))),
+            (Some(earlier), Some(_)) if earlier != args => Err(self.broken(format!(
+                "it called {name} twice with the same key and different arguments; give each call its own key"
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    /// The next request to finish; `None` if there is none.
+    pub async fn next(&mut self) -> Option<Completion> {
+        let (completion, _) = self.next_described().await?;
+        Some(completion)
+    }
+
+    async fn next_described(&mut self) -> Option<(Completion, String)> {
+        let clock = &self.context.actions.node.group.env.clock;
+        loop {
+            let due = self.timers.first().map(|(at, _)| *at);
+            let completion = tokio::select! {
+                biased;
+                Some(completion) = self.running.next() => completion,
+                () = async { clock.sleep_until(due.unwrap_or_default()).await }, if due.is_some() => {
+                    Ok((self.timers.pop_first()?.1, Ok(Ok(Value::Null))))
+                }
+                else => return None,
+            };
+            if let Ok(completion) = completion {
+                let request = self.awaited.remove(&completion.0);
+                let what = request.and_then(|request| request.what);
+                return Some((completion, what.unwrap_or_default()));
+            }
+        }
+    }
+
+    /// Waits for the writes that an action has left behind, as after `Promise.race`, and cancels its
+    /// other requests. Only a violation of `strictRetries` changes the action's outcome.
+    pub async fn finish(&mut self, has_returned: bool) -> Result<(), Failed> {
+        if has_returned
+            && self
+                .awaited
+                .values()
+                .any(|request| request.kind == RequestKind::Fetch)
+        {
+            self.context
+                .warn("it returned before a fetch finished, so the fetch was cancelled");
+        }
+        self.timers.clear();
+        self.awaited.retain(|_, request| {
+            if request.kind != RequestKind::Write {
+                request.abort.abort();
+            }
+            request.kind == RequestKind::Write
+        });
+        let mut result = Ok(());
+        while let Some(((_, outcome), what)) = self.next_described().await {
+            let why = match outcome {
+                Ok(Ok(_)) => continue,
+                Ok(Err(exception)) => exception["message"].as_str().unwrap_or_default().to_owned(),
+                Err(failed) if failed.problem.code == DIFFERENT_ARGUMENTS => {
+                    result = Err(failed);
+                    continue;
+                }
+                Err(failed) => failed.thrown.unwrap_or(failed.problem.detail),
+            };
+            self.context.warn(&format!(
+                "{what} failed after the action had ended: {why:.1000}"
+            ));
+        }
+        result
+    }
+
+    /// Takes the warnings since the last time.
+    pub fn take_warnings(&self) -> Vec<Line> {
+        std::mem::take(&mut self.context.warnings.lock())
+    }
+
+    /// Describes the oldest unfinished request.
+    pub fn awaited(&self) -> Option<String> {
+        self.awaited
+            .values()
+            .find_map(|request| request.what.clone())
+    }
+
+    /// Whether the action may have had effects.
+    pub fn has_started(&self) -> bool {
+        self.has_started
+    }
+
+    /// Whether the action has read or written a stream.
+    pub fn has_streamed(&self) -> bool {
+        self.has_streamed
+    }
+
+    fn broken(&self, why: String) -> Failed {
+        self.context.failure(code::INTERNAL, &why)
+    }
+}
