@@ -244,7 +244,7 @@ metadata:
 }
 
 async fn pack_npm(out: &Path) -> Result<()> {
-    for package in ["node/sdk", "node/sdk/client"] {
+    for package in ["node/sdk", "node/sdk/client", "node/sdk/auth"] {
         let copy = with_licence(package).await?;
         let source = copy.path().display().to_string();
         run_in(out, &[], "npm", &["pack", "--loglevel=error", &source])

@@ -152,6 +152,10 @@ pub const ALL: &[Part] = &[
                 "traces",
                 "cargo test --quiet {packages} --test it project::traces -- --ignored",
             ),
+            Check::command(
+                "better-auth",
+                "cargo test --quiet {packages} --test it project::every_better_auth -- --ignored",
+            ),
         ],
         ..EMPTY
     },

@@ -16,10 +16,11 @@ const PACKAGE: &[&str] = &["\"version\": \""];
 const PAGE: &[&str] = &["\nVERSION="];
 
 /// Files that repeat the version, and the texts that precede it there.
-const COPIES: [(&str, &[&str]); 8] = [
+const COPIES: [(&str, &[&str]); 9] = [
     ("charts/flower-crds/Chart.yaml", CHART),
     ("charts/flower-operator/Chart.yaml", CHART),
     ("node/sdk/package.json", PACKAGE),
+    ("node/sdk/auth/package.json", PACKAGE),
     ("node/sdk/client/package.json", PACKAGE),
     ("node/sdk/reference/package.json", PACKAGE),
     (

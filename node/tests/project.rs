@@ -118,6 +118,22 @@ fn passwords_are_hashed_with_argon2id() {
 }
 
 #[test]
+fn users_sign_up_in_and_out() {
+    node_test("auth.mjs");
+}
+
+#[test]
+fn the_login_adapter_passes_better_auths_tests() {
+    node_test("auth-adapter.mjs");
+}
+
+#[test]
+#[ignore = "takes most of a minute; runs with --all"]
+fn every_better_auth_suite_passes() {
+    node_test_with("auth-adapter.mjs", &[("ALL_SUITES", "true".into())]);
+}
+
+#[test]
 fn text_search_agrees_with_a_model() {
     node_test("search.mjs");
 }

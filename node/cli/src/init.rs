@@ -30,9 +30,21 @@ const PROJECT: Files = embed!(
         "test/app.test.ts"
     ]
 );
+/// With `--auth`, these replace or join the files of [`PROJECT`].
+const LOGINS: Files = embed!(
+    "init/auth/",
+    ".template",
+    [
+        "package.json",
+        "src/app.ts",
+        "src/auth.ts",
+        "src/schema.ts",
+        "test/app.test.ts"
+    ]
+);
 /// Kept if they exist, as they do in most new repositories.
 const OPTIONAL: Files = embed!("init/", ".template", [".gitignore", "README.md"]);
-/// The SDK and the client are not on the npm registry, so each project gets a copy.
+/// Flower's packages are not on the npm registry, so each project gets a copy.
 const PACKAGES: Files = embed!(
     "../../sdk/",
     "",
@@ -53,6 +65,21 @@ const PACKAGES: Files = embed!(
         "client/pages.d.ts",
         "client/react.js",
         "client/react.d.ts",
+        "auth/package.json",
+        "auth/index.js",
+        "auth/index.d.ts",
+        "auth/adapter.js",
+        "auth/client.js",
+        "auth/client.d.ts",
+        "auth/limits.js",
+        "auth/mail.js",
+        "auth/options.js",
+        "auth/store.js",
+        "auth/tables.js",
+        "auth/testing.js",
+        "auth/testing.d.ts",
+        "auth/tokens.js",
+        "auth/where.js",
     ]
 );
 const VENDOR: &str = "vendor/flower";
@@ -62,18 +89,32 @@ pub(super) struct InitArgs {
     /// The project directory; created if it does not exist.
     #[arg(default_value = ".")]
     dir: PathBuf,
-    /// Only write or replace the SDK and client in vendor/flower, for an existing project.
+    /// Only write or replace Flower's packages in vendor/flower, for an existing project.
     #[arg(long)]
     sdk_only: bool,
+    /// Start with sign-up and password logins, through @flower/auth.
+    #[arg(long, conflicts_with = "sdk_only")]
+    auth: bool,
 }
 
-pub(super) fn init(InitArgs { dir, sdk_only }: InitArgs, output: Output) -> Result<(), Failure> {
+pub(super) fn init(args: InitArgs, output: Output) -> Result<(), Failure> {
+    let InitArgs {
+        dir,
+        sdk_only,
+        auth,
+    } = args;
     let within = |dir: &Path, files: Files| {
         Vec::from_iter(files.iter().map(|(path, text)| (dir.join(path), *text)))
     };
     let mut files = within(&dir.join(VENDOR), PACKAGES);
     if !sdk_only {
-        files.splice(..0, within(&dir, PROJECT));
+        let mut project = within(&dir, PROJECT);
+        if auth {
+            let logins = within(&dir, LOGINS);
+            project.retain(|(path, _)| logins.iter().all(|(other, _)| other != path));
+            project.extend(logins);
+        }
+        files.splice(..0, project);
         if let Some((path, _)) = files.iter().find(|(path, _)| path.exists()) {
             return Err(Failure::here(format!(
                 "{} already exists; nothing was written. Choose another directory, or use --sdk-only \

@@ -13,7 +13,14 @@ test("a new project installs, type-checks, passes its test and builds", (t) => {
   run("flower init --sdk-only");
   assert.deepEqual([read("README.md"), read("src/app.ts")], ["mine", "mine"]);
   assert.match(read("vendor/flower/index.js"), /export/);
-  for (const directory of ["vendor/flower", "vendor/flower/client"]) {
+  for (const directory of ["vendor/flower", "vendor/flower/client", "vendor/flower/auth"]) {
     run(`cd ${directory} && ls ${JSON.parse(read(`${directory}/package.json`)).files.join(" ")}`);
   }
+});
+
+test("so does one with logins", (t) => {
+  const { run } = project(t, { "README.md": "mine" }, { packages: false });
+  run("flower init --auth && npm install --prefer-offline --no-audit --no-fund");
+  run("npm run check");
+  assert.match(run("npm test"), /pass 1/);
 });

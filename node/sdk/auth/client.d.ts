@@ -1,0 +1,11 @@
+// Types of `@flower/auth/client`.
+
+/**
+ * Returns a `userToken` function for `connect`. It caches the token, and resolves to null for a
+ * user who is signed out. Make a new one, and a new client, when a user signs in or out.
+ * @param url Where the login routes are served; `/api/auth` by default.
+ */
+export function sessionToken(
+  url?: string,
+  options?: { fetch?: (url: string, init: RequestInit) => Promise<Response> },
+): (request?: { refresh?: boolean }) => Promise<string | null>;

@@ -1,0 +1,149 @@
+// Combines the application's options for better-auth with those that Flower needs.
+
+import { flowerAdapter } from "./adapter.js";
+import { addressLimits, limitedPasswords } from "./limits.js";
+import { mailer, redirectLimit, resetMail, verificationMail } from "./mail.js";
+import { isDevKey, tokenPlugin } from "./tokens.js";
+
+/** @import { BetterAuthOptions, BetterAuthPlugin } from "better-auth" */
+/** @import { Context } from "@flower/sdk" */
+/** @import { Limit, Options } from "./index.js" */
+/** @import { Unchecked } from "./where.js" */
+
+/** Carries `ctx.clientAddress` to better-auth. */
+export const ADDRESS_HEADER = "flower-client-address";
+
+/** Options of better-auth that would contradict Flower's, with what to do instead. */
+const REFUSED = {
+  database: "it uses Flower's tables",
+  secondaryStorage: "it uses Flower's tables",
+  baseURL: "set spec.endUsers.publicUrl or FLOWER_PUBLIC_URL",
+  basePath: "use path",
+  secret: "set the secret BETTER_AUTH_SECRET",
+};
+
+const PER_MINUTE = { window: 60, max: 30 };
+/** Limits by address. Reading a session writes nothing, and has only the node's own limit. */
+const ADDRESS_RULES = {
+  "/sign-in/email": PER_MINUTE,
+  "/sign-in/social": PER_MINUTE,
+  "/sign-up/email": PER_MINUTE,
+  "/get-session": false,
+  "/token": false,
+};
+/** A page under development is served from another local port. */
+const DEV_ORIGINS = ["http://localhost:*", "http://127.0.0.1:*"];
+/** Routes that use an OAuth provider. */
+const PROVIDER_ROUTES = /^\/(sign-in\/social|link-social|callback|oauth|get-access-token|refresh-token|account-info)/;
+
+/** @param {unknown} value */
+const isPlain = (value) => typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+
+/** @type {(...layers: Unchecked[]) => Unchecked} */
+function merge(...layers) {
+  /** @type {Unchecked} */
+  const merged = {};
+  for (const [key, value] of layers.flatMap((layer) => Object.entries(layer ?? {}))) {
+    if (value !== undefined) merged[key] = isPlain(value) && isPlain(merged[key]) ? merge(merged[key], value) : value;
+  }
+  return merged;
+}
+
+/** @param {BetterAuthOptions} options */
+function checkLibraryOptions(options) {
+  for (const [name, instead] of Object.entries(REFUSED)) {
+    if (name in options) throw new TypeError(`flowerAuth() takes no ${name} option; ${instead}`);
+  }
+  if (options.plugins?.some(({ id }) => id === "jwt")) throw new TypeError("flowerAuth() serves /token itself; remove the jwt plugin");
+}
+
+/** @type {(name: string, limit: Limit) => Limit} */
+function checkedLimit(name, limit) {
+  if ([limit?.window, limit?.max].every((value) => Number.isSafeInteger(value) && value > 0)) return limit;
+  throw new TypeError(`flowerAuth(): ${name} must be { window, max }, both positive integers`);
+}
+
+/**
+ * Separates Flower's options, with their defaults, from those of better-auth.
+ * @param {Options} options
+ */
+export function parseOptions(options) {
+  const { path = "/api/auth", tokenExpiresIn = 300, claims, sendMail, configure, ...rest } = options;
+  const { accountLimit = { window: 900, max: 10 }, mailLimit = { window: 3_600, max: 5 }, ...library } = rest;
+  if (!Number.isInteger(tokenExpiresIn) || tokenExpiresIn < 1 || tokenExpiresIn > 86_400) {
+    throw new TypeError("flowerAuth(): tokenExpiresIn must be from 1 to 86400 seconds");
+  }
+  checkLibraryOptions(library);
+  const limits = { accountLimit: checkedLimit("accountLimit", accountLimit), mailLimit: checkedLimit("mailLimit", mailLimit) };
+  return { path, tokenExpiresIn, claims, sendMail, configure, ...limits, library };
+}
+
+/**
+ * The OIDC plugin fetches its providers' discovery documents whenever it starts, which here is for
+ * every request. Routes that need no provider must not wait for one, or fail with it.
+ * @type {(plugin: BetterAuthPlugin, route: string) => boolean}
+ */
+function isNeeded({ id, options }, route) {
+  if (id !== "generic-oauth") return true;
+  if (route === "/sign-out") return options?.config.some((/** @type {Unchecked} */ provider) => !provider.disableProviderLogout);
+  return PROVIDER_ROUTES.test(route);
+}
+
+/**
+ * better-auth's options for one request.
+ * @param {ReturnType<typeof parseOptions>} options
+ * @param {object} request
+ * @param {Context} request.ctx
+ * @param {string} request.route The path below `options.path`.
+ * @param {string} request.secret
+ * @param {import("./tokens.js").SigningKey} request.key
+ * @param {import("./adapter.js").Store & Pick<Context, "hashPassword" | "verifyPassword">} request.node
+ * @returns {Promise<BetterAuthOptions>}
+ */
+export async function optionsFor(options, { ctx, route, secret, key, node }) {
+  const mail = mailer(node, secret, options.mailLimit);
+  const { hash, verify, unlock, plugin: accountLimit } = limitedPasswords(node, options.accountLimit);
+  const configured = (await options.configure?.(ctx, { mail })) ?? {};
+  checkLibraryOptions(configured);
+  const own = merge(options.library, configured);
+  // A plugin from `configure` replaces one with the same id.
+  const plugins = new Map([options.library, configured].flatMap(({ plugins = [] }) => plugins.map((plugin) => [plugin.id, plugin])));
+  /** @type {BetterAuthOptions} */
+  const defaults = {
+    emailAndPassword: {
+      enabled: false,
+      requireEmailVerification: true,
+      revokeSessionsOnPasswordReset: true,
+      password: { hash, verify },
+      sendResetPassword: own.emailAndPassword?.enabled ? (link) => mail(resetMail(link)) : undefined,
+    },
+    emailVerification: { sendOnSignIn: true, sendVerificationEmail: (link) => mail(verificationMail(link)) },
+    verification: { storeIdentifier: "hashed", disableCleanup: true },
+    account: { encryptOAuthTokens: true },
+    rateLimit: { enabled: true },
+    telemetry: { enabled: false },
+    logger: { log: (level, message, ...rest) => console[level](message, ...rest) },
+    advanced: { database: { joins: true } },
+  };
+  const { trustedOrigins = [], rateLimit, emailAndPassword } = own;
+  /** @type {BetterAuthOptions} */
+  const fixed = {
+    baseURL: String(ctx.publicUrl),
+    basePath: options.path,
+    secret,
+    database: flowerAdapter(node),
+    plugins: [...[...plugins.values()].filter((plugin) => isNeeded(plugin, route)), redirectLimit, accountLimit, tokenPlugin(ctx, key, options)],
+    trustedOrigins: isDevKey(key) && Array.isArray(trustedOrigins) ? [...trustedOrigins, ...DEV_ORIGINS] : trustedOrigins,
+    emailAndPassword: {
+      enabled: emailAndPassword?.enabled ?? false,
+      async onPasswordReset(data, request) {
+        await unlock(data.user.email);
+        await emailAndPassword?.onPasswordReset?.(data, request);
+      },
+    },
+    // The first rule that matches applies, so the application's come first.
+    rateLimit: { customStorage: addressLimits(node), customRules: { ...rateLimit?.customRules, ...ADDRESS_RULES, ...rateLimit?.customRules } },
+    advanced: { ipAddress: { ipAddressHeaders: [ADDRESS_HEADER] } },
+  };
+  return merge(defaults, own, fixed);
+}

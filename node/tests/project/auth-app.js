@@ -1,0 +1,35 @@
+// An application with logins, for auth.mjs.
+
+import { flowerAuth } from "@flower/auth";
+import { mutation, query, t, variable } from "@flower/sdk";
+import { genericOAuth } from "better-auth/plugins/generic-oauth";
+import { username } from "better-auth/plugins/username";
+
+const mailUrl = variable("MAIL_URL", { optional: true });
+
+const logins = flowerAuth({
+  emailAndPassword: { enabled: true },
+  user: { additionalFields: { team: { type: "string", required: false, input: false } }, deleteUser: { enabled: true } },
+  plugins: [username()],
+  trustedOrigins: ["https://app.example"],
+  accountLimit: { window: 900, max: 3 },
+  rateLimit: { customRules: { "/request-password-reset": { window: 60, max: 8 } } },
+  claims: (_ctx, { user }) => ({ partition: user.team ? ["_", user.team] : undefined, sub: "ignored" }),
+  configure: (_ctx, { mail }) => ({
+    // Too large for a job. better-auth catches the error.
+    emailAndPassword: { onExistingUserSignUp: ({ user }) => mail({ kind: "large", to: user.email, subject: "", text: "x".repeat(40_000) }) },
+    socialProviders: { github: { clientId: "github-id", clientSecret: "github-secret" } },
+    plugins: [genericOAuth({ config: [{ providerId: "sso", clientId: "app", discoveryUrl: "https://sso.example/discovery", disableProviderLogout: true }] })],
+  }),
+  async sendMail(ctx, mail) {
+    const url = mailUrl.get(ctx);
+    if (url && !(await fetch(url, { method: "POST", body: JSON.stringify(mail) })).ok) throw new Error("the mail service failed");
+  },
+});
+export const { auth, authRead, authWrite, authMail } = logins;
+
+export const me = query({ allow: "users" }, (db) => db.caller);
+export const live = query({ allow: logins.hasSession }, () => "signed in");
+export const rows = query((db, { table }) => db[table].all());
+export const revoke = mutation({ args: { user: t.text() } }, (tx, { user }) => logins.revokeSessions(tx, user));
+export const setTeam = mutation((tx, { user, team }) => tx.authUser.patch(tx.authUser.byAuthId.range({ authId: user }).first().id, { team }));
