@@ -1,4 +1,4 @@
-# The tracker on two groups of three replicas. README.md creates the Secret and the bundle's ConfigMap.
+# The tracker on two groups of three replicas. README.md creates the Secrets and the bundle's ConfigMap.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -6,6 +6,7 @@ metadata:
 data:
   OIDC_ISSUER: https://login.example.com
   OIDC_CLIENT_ID: tracker
+  MAIL_URL: https://mail.example.com/send
   NOTIFY_URL: http://chat.tools.svc.cluster.local/messages
 ---
 apiVersion: flowerdb.dev/v1alpha1
@@ -22,13 +23,12 @@ spec:
       configMapKeyRef: { name: tracker-app, key: app.js }
     envFrom:
       - secretRef: { name: tracker-secrets }
+      - secretRef: { name: tracker-logins }
       - configMapRef: { name: tracker-settings }
     egress:
       allow: [chat.tools.svc.cluster.local]
   endUsers:
-    jwt:
-      issuer: https://login.example.com
-      audience: tracker
-      jwksUrl: https://login.example.com/.well-known/jwks.json
-    # Behind an ingress. Without it, all requests to endpoints share one rate limit.
+    publicUrl: https://tracker.example.com
+    jwt: { issuer: flower-auth, audience: flower-auth, keysSecretName: tracker-logins }
+    # Behind an ingress. Without it, all logins and other requests to endpoints share one rate limit.
     clientAddressHeader: X-Forwarded-For

@@ -5,30 +5,30 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { eventually, startDev } from "./support.mjs";
 import { startChat } from "./tracker/chat.mjs";
+import { startMail } from "./tracker/mail.mjs";
 import { buildProject } from "./tracker/project.mjs";
 import { startProvider } from "./tracker/provider.mjs";
 import { runScenario, SECRETS, step } from "./tracker/scenario.mjs";
-import { article, button, shows, startVisitors } from "./tracker/users.mjs";
+import { button, startVisitors } from "./tracker/users.mjs";
 
 /** Teams that exist before the current release is deployed, one in each group. */
 const EARLIER = ["hooli", "initech"];
 
 test("tracker", async (t) => {
-  const [{ cwd, run }, provider, chat] = await Promise.all([buildProject(), startProvider(t), startChat(t)]);
+  const [{ cwd, run }, provider, chat, mail] = await Promise.all([buildProject(), startProvider(t), startChat(t), startMail(t)]);
   const settings = { OIDC_ISSUER: provider.issuer, NOTIFY_URL: chat.url };
   function configure(values) {
     const lines = Object.entries(Object.assign(settings, values)).map(([name, value]) => `${name}=${value}\n`);
     writeFileSync(join(cwd, ".env"), lines.join(""));
   }
-  configure(SECRETS);
+  configure({ ...SECRETS, OIDC_CLIENT_SECRET: provider.clientSecret, MAIL_URL: mail.url, MAIL_TOKEN: mail.token });
   const entry = join(cwd, "app/index.ts");
   const current = readFileSync(entry);
   copyFileSync(new URL("tracker/earlier.js", import.meta.url), entry);
-  const env = { FLOWER_JWT_ISSUER: provider.issuer, FLOWER_JWT_AUDIENCE: "tracker", FLOWER_JWT_JWKS_URL: provider.jwksUrl };
-  const { url, adminUrl, nodes, stop } = await startDev("app/index.ts", { cwd, env, groups: 2 });
+  const { url, adminUrl, nodes, stop } = await startDev("app/index.ts", { cwd, groups: 2 });
   t.after(stop);
   const flower = (...args) => run("env", `FLOWER_URL=${url}`, `FLOWER_ADMIN_URL=${adminUrl}`, "flower", ...args);
-  const visitors = await startVisitors(t, url);
+  const visitors = await startVisitors(t, url, mail);
 
   await step(t, "a deployment renames a field in every partition", async () => {
     for (const [group, team] of EARLIER.entries()) {
@@ -44,16 +44,13 @@ test("tracker", async (t) => {
   });
 
   const nodeUrls = () => nodes.map((node) => node.url);
-  await runScenario(t, { url, nodeUrls, flower, visitors, chat, setSecrets: configure, patiently: eventually });
+  await runScenario(t, { url, nodeUrls, flower, visitors, chat, mail, setSecrets: configure, patiently: eventually });
 
-  await step(t, "without a provider, the page signs in with test tokens", async () => {
+  await step(t, "without a provider, the page offers only passwords", async () => {
     configure({ OIDC_ISSUER: "" });
     const page = await visitors.visit();
-    page.once("dialog", (dialog) => dialog.accept("erin@initech"));
-    await button(page, "Sign in").click();
-    await button(page, "Create team initech").click();
-    await shows(page, ["Old"]);
-    await article(page, "Old").getByText("Printers at initech").waitFor();
+    await button(page, "Sign in").waitFor();
+    assert.equal(await button(page, "Single sign-on").count(), 0);
   });
   assert.deepEqual(visitors.errors(), []);
 });

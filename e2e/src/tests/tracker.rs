@@ -13,7 +13,7 @@ use crate::{programs, run::show};
 /// The test.
 pub const TEST: Test = Test {
     name: "tracker",
-    description: "the tracker example serves teams in two groups to Chromium; secrets are required and rotate; private destinations need spec.app.egress.allow",
+    description: "the tracker example signs users in, and serves teams in two groups to Chromium; secrets are required and rotate; private destinations need spec.app.egress.allow",
     run: |fixture| Box::pin(run(fixture)),
 };
 

@@ -1,9 +1,11 @@
 export { api } from "./api";
+export { auth, authMail, authRead, authWrite } from "./auth";
 export { addComment, comments } from "./comments";
+export { invite, isAdmin, joinTeam, storeInvitation, useInvitation } from "./invitations";
 export { assign, issues, openIssue, removeIssue, setClosed } from "./issues";
 export { createKey, isKey, myKeys, revokeKey, storeKey } from "./keys";
-export { addAdmin, join, members, removeMember } from "./members";
+export { endMembership, me, members, removeMember } from "./members";
 export { notify } from "./notify";
 export { web } from "./page";
-export { markReady, provision, reserve, signUp, teamState } from "./teams";
+export { addMember, createTeam, leave, myState, provision, settle, teamOfUser } from "./teams";
 export { webhook, webhookKey } from "./webhook";

@@ -1,5 +1,5 @@
 import { action, fault, mutation, query, t } from "@flower/sdk";
-import { currentMember, inTeam, personOf } from "./access";
+import { currentMember, inTeam, isMember, personOf } from "./access";
 import { toHex } from "./hex";
 
 const errors = { "no-member": 403 };
@@ -26,7 +26,7 @@ export const isKey = query(
   (db, { hash }) => db.apiKeys.byHash.range({ hash }).first() !== null,
 );
 
-export const myKeys = query({ args: {}, allow: inTeam }, (db) => {
+export const myKeys = query({ args: {}, allow: isMember }, (db) => {
   const owner = currentMember(db)?.id;
   const keys = owner ? db.apiKeys.byOwner.range({ owner }).all() : [];
   return keys.map(({ id, ending }) => ({ id, ending }));

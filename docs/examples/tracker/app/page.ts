@@ -1,11 +1,9 @@
-import { endpoint, variable } from "@flower/sdk";
+import { endpoint } from "@flower/sdk";
 import script from "../dist/web.js" with { type: "text" };
 import html from "../web/index.html" with { type: "text" };
 import style from "../web/style.css" with { type: "text" };
+import { issuer } from "./auth";
 import { refuse, subpath } from "./http";
-
-const issuer = variable("OIDC_ISSUER", { optional: true });
-const clientId = variable("OIDC_CLIENT_ID", { default: "tracker" });
 
 const FILES = new Map([
   ["", { type: "text/html", body: html }],
@@ -15,9 +13,8 @@ const FILES = new Map([
 
 /** Serves the web page at `/v1/p/_/http/web`. */
 export const web = endpoint((ctx, request) => {
-  const authority = issuer.get(ctx);
   const path = subpath(request);
-  if (path === "config.json") return Response.json({ oidc: authority && { authority, client_id: clientId.get(ctx) } });
+  if (path === "config.json") return Response.json({ hasProvider: issuer.get(ctx) !== undefined });
   const file = FILES.get(path);
   if (!file) return refuse(404, "Not found");
   // This replaces Flower's default policy, under which a page runs no script.
@@ -26,7 +23,7 @@ export const web = endpoint((ctx, request) => {
     "script-src 'self'",
     "style-src 'self'",
     "img-src data:",
-    `connect-src 'self' ${authority ? new URL(authority).origin : ""}`,
+    "connect-src 'self'",
     "base-uri 'none'",
     "form-action 'none'",
     "frame-ancestors 'none'",

@@ -1,10 +1,18 @@
 import { t, table } from "@flower/sdk";
 
-/** Used only in `_`. Each team has its own rows of the other tables, in its partition. */
-export const teams = table(
-  "teams",
-  { name: t.text(63), ready: t.bool() },
-  { indexes: { byName: { on: ["name"], unique: true } } },
+// The first three tables are used only in `_`. Each team has its own rows of the others, in its partition.
+export const teams = table("teams", { name: t.text(63) }, { indexes: { byName: { on: ["name"], unique: true } } });
+
+export const memberships = table(
+  "memberships",
+  { subject: t.text(255), team: t.text(63), state: t.oneOf("joining", "ready", "refused") },
+  { indexes: { bySubject: { on: ["subject"], unique: true } } },
+);
+
+export const invitations = table(
+  "invitations",
+  { team: t.text(63), hash: t.text(64), expiresAt: t.time() },
+  { indexes: { byHash: { on: ["hash"], unique: true } }, expires: "expiresAt" },
 );
 
 export const person = { subject: t.text(255), name: t.text(80) };
@@ -44,6 +52,6 @@ export const apiKeys = table(
 
 declare module "@flower/sdk" {
   interface Schema {
-    tables: [typeof teams, typeof members, typeof issues, typeof comments, typeof apiKeys];
+    tables: [typeof teams, typeof memberships, typeof invitations, typeof members, typeof issues, typeof comments, typeof apiKeys];
   }
 }

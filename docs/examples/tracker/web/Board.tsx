@@ -1,20 +1,16 @@
-import { useEffect, useState } from "react";
+import { useState } from "react";
 import { Editor } from "./Editor";
-import { useConnection, useMutation, usePaginatedQuery, useQuery } from "./flower";
+import { useConnection, usePaginatedQuery, useQuery } from "./flower";
 import { Issue } from "./Issue";
 import { Settings } from "./Settings";
 
 export function Board({ team }: { team: string }) {
   const [search, setSearch] = useState("");
-  const [me, setMe] = useState<string>();
   const issues = usePaginatedQuery("issues", { search });
   const members = useQuery("members").data ?? [];
-  const { mutate: join, error: joinError } = useMutation("join");
+  const me = useQuery("me").data;
   const { status } = useConnection();
-  useEffect(() => {
-    join().then(setMe, console.warn);
-  }, [join]);
-  const error = issues.error ?? joinError;
+  const { error } = issues;
   return (
     <main aria-busy={issues.loading}>
       {status === "reconnecting" && <output>Reconnecting…</output>}

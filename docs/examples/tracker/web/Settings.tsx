@@ -40,6 +40,11 @@ export function Settings({ team, members, me }: { team: string; members: Member[
         <button type="button" onClick={() => show("Webhook key", client.action("webhookKey"))}>
           Show webhook key
         </button>
+        {me?.admin && (
+          <button type="button" onClick={() => show("Invitation code, for one user", client.action("invite"))}>
+            Invite
+          </button>
+        )}
       </div>
       {shown && (
         <p>

@@ -1,46 +1,30 @@
-import { connect, type Result } from "@flower/client";
-import { FlowerProvider } from "@flower/client/react";
-import { useCallback, useEffect, useMemo, useState } from "react";
-import { Board } from "./Board";
-import type { App } from "./flower";
-import type { Session } from "./session";
+import { useEffect, useState } from "react";
+import { useClient, useQuery } from "./flower";
 
-type Status = { name?: string; state?: Result<App, "query", "teamState">; message?: string };
-
-async function signUp(session: Session, method: string): Promise<Status> {
-  const authorization = `Bearer ${await session.userToken({ refresh: false })}`;
-  const response = await fetch("/v1/p/_/http/signUp", { method, headers: { authorization } });
-  const body = await response.json();
-  return response.ok ? body : { message: body.message ?? body.detail };
-}
-
-/** Offers to create the user's team, and connects to its partition once that is ready. */
-export function Team({ session }: { session: Session }) {
-  const [status, setStatus] = useState<Status>({});
-  const ask = useCallback((method: string) => signUp(session, method).then(setStatus, setStatus), [session]);
+/** Lets a user without a team create or join one. */
+export function Team() {
+  const client = useClient();
+  const state = useQuery("myState");
+  const [error, setError] = useState<string>();
   useEffect(() => {
-    if (status.message || status.state === "absent" || status.state === "ready") return;
-    const timer = setTimeout(() => ask("GET"), status.state ? 300 : 0);
-    return () => clearTimeout(timer);
-  }, [status, ask]);
+    // The next token has the team.
+    if (state.data === "ready") location.reload();
+  }, [state.data]);
+  const run = (call: Promise<unknown>) => call.then(() => setError(undefined), ({ message }) => setError(message));
 
-  const partition = status.state === "ready" ? status.name : undefined;
-  const client = useMemo(
-    () => partition && connect(location.origin, { userToken: session.userToken, ordered: true, partition }),
-    [session, partition],
-  );
-  if (status.message) return <p role="alert">{status.message}</p>;
-  if (status.state === "absent") {
-    return (
-      <button type="button" onClick={() => ask("POST")}>
-        Create team {status.name}
-      </button>
-    );
-  }
-  if (!partition || !client) return <p>Loading…</p>;
+  if (state.error) return <p role="alert">{state.error.message}</p>;
+  if (state.data !== "absent" && state.data !== "refused") return <p>Loading…</p>;
   return (
-    <FlowerProvider client={client}>
-      <Board team={partition} />
-    </FlowerProvider>
+    <main>
+      <form action={(data) => run(client.mutate("createTeam", { name: String(data.get("name")) }))}>
+        <input name="name" aria-label="Team name" placeholder="Team name" maxLength={63} required />
+        <button type="submit">Create team</button>
+      </form>
+      <form action={(data) => run(client.action("joinTeam", { code: String(data.get("code")) }))}>
+        <input name="code" aria-label="Invitation" placeholder="Invitation code" maxLength={100} required />
+        <button type="submit">Join team</button>
+      </form>
+      {(error || state.data === "refused") && <p role="alert">{error ?? "That name is taken"}</p>}
+    </main>
   );
 }

@@ -1,21 +1,37 @@
+import { connect } from "@flower/client";
+import { FlowerProvider } from "@flower/client/react";
 import { StrictMode } from "react";
 import { createRoot } from "react-dom/client";
-import { HOME, providerSession, testSession } from "./session";
+import { Board } from "./Board";
+import { Login } from "./Login";
+import { currentUser, HOME, signOut, userToken } from "./session";
 import { Team } from "./Team";
 
-const config = await (await fetch(`${HOME}/config.json`)).json();
-const session = config.oidc ? await providerSession(config.oidc) : testSession();
-const signedIn = session.name !== null;
+const root = createRoot(document.getElementById("root") as HTMLElement);
 
-createRoot(document.getElementById("root") as HTMLElement).render(
-  <StrictMode>
-    <header>
-      <h1>Tracker</h1>
-      {session.name}
-      <button type="button" onClick={signedIn ? session.signOut : session.signIn}>
-        {signedIn ? "Sign out" : "Sign in"}
-      </button>
-    </header>
-    {signedIn && <Team session={session} />}
-  </StrictMode>,
-);
+try {
+  const config = await (await fetch(`${HOME}/config.json`)).json();
+  // A reset link shows its form also to a user who is signed in.
+  const user = new URLSearchParams(location.search).has("token") ? null : await currentUser();
+  const client = user && connect(location.origin, { userToken, ordered: true, partition: user.partition ?? "_" });
+  root.render(
+    <StrictMode>
+      <header>
+        <h1>Tracker</h1>
+        {user?.name}
+        {user && (
+          <button type="button" onClick={signOut}>
+            Sign out
+          </button>
+        )}
+      </header>
+      {client ? (
+        <FlowerProvider client={client}>{user.partition ? <Board team={user.partition} /> : <Team />}</FlowerProvider>
+      ) : (
+        <Login hasProvider={config.hasProvider} />
+      )}
+    </StrictMode>,
+  );
+} catch (error) {
+  root.render(<p role="alert">The tracker is unavailable: {String(error)}</p>);
+}

@@ -1,53 +1,23 @@
-import { UserManager, type UserManagerSettings } from "oidc-client-ts";
+import { sessionToken } from "@flower/auth/client";
+import { createAuthClient } from "better-auth/client";
 
 export const HOME = `${location.origin}/v1/p/_/http/web`;
 
-/** Signing in or out reloads the page, so each user gets a new client. */
-export interface Session {
-  name: string | null;
-  userToken(request: { refresh: boolean }): Promise<string | undefined>;
-  signIn(): void;
-  signOut(): void;
+export const auth = createAuthClient();
+
+/** Signing in or out, and joining a team, load the page again, so it has one user and one client. */
+export const userToken = sessionToken();
+
+/** The claims of the user's token, or null if nobody is signed in. */
+export async function currentUser(): Promise<{ name: string; partition: string | null } | null> {
+  const payload = (await userToken())?.split(".")[1];
+  if (!payload) return null;
+  const bytes = Uint8Array.from(atob(payload.replaceAll("-", "+").replaceAll("_", "/")), (char) => char.charCodeAt(0));
+  return JSON.parse(new TextDecoder().decode(bytes));
 }
 
-/** Signs in with an OpenID Connect provider. */
-export async function providerSession(settings: UserManagerSettings): Promise<Session> {
-  const manager = new UserManager({ scope: "openid profile offline_access", ...settings, redirect_uri: HOME });
-  if (new URLSearchParams(location.search).has("state")) {
-    await manager.signinRedirectCallback().catch(console.error);
-    history.replaceState(null, "", HOME);
-  }
-  const user = await manager.getUser();
-  return {
-    name: user && (user.profile.name ?? user.profile.sub),
-    async userToken({ refresh }) {
-      const current = await manager.getUser();
-      return (refresh || current?.expired ? await manager.signinSilent() : current)?.access_token;
-    },
-    signIn: () => manager.signinRedirect(),
-    signOut: () => manager.removeUser().then(() => location.reload()),
-  };
-}
-
-/** Signs in as any `name@team`, with test tokens from `flower dev`. */
-export function testSession(): Session {
-  const login = sessionStorage.getItem("login") || null;
-  const [name, partition] = login?.split("@") ?? [];
-  const become = (next: string | null) => {
-    sessionStorage.setItem("login", next ?? "");
-    location.reload();
-  };
-  let token: string | undefined;
-  return {
-    name: name ?? null,
-    async userToken({ refresh }) {
-      if (refresh || !token) {
-        const body = JSON.stringify({ sub: login, name, partition });
-        token = (await (await fetch("/v1/dev/token", { method: "POST", body })).json()).token;
-      }
-      return token;
-    },
-    signIn: () => become(prompt("Sign in as name@team")),
-    signOut: () => become(null),
-  };
+export async function signOut() {
+  const { error } = await auth.signOut();
+  if (error) alert(error.message ?? "Signing out failed");
+  else location.assign(HOME);
 }

@@ -3,6 +3,7 @@
 //   GATEWAY                 this computer's address for the pods
 //   PATH                    with kubectl and kubectl-flower
 import assert from "node:assert/strict";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect, createServer } from "node:net";
@@ -12,6 +13,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { requireTool } from "../support.mjs";
 import { startChat } from "./chat.mjs";
+import { startMail } from "./mail.mjs";
 import { buildProject } from "./project.mjs";
 import { startProvider } from "./provider.mjs";
 import { failedNotifications, runScenario, SECRETS, step } from "./scenario.mjs";
@@ -35,12 +37,12 @@ async function patiently(check) {
   }
 }
 
-/** Forwards a loopback port to the Service: a page can use PKCE only there or with TLS. */
-async function forward(t, address) {
+/** Forwards a loopback port, which is all that the browser may reach, to `service.address` once that is set. */
+async function forward(t, service) {
   const sockets = [];
   const server = createServer((socket) => {
     sockets.push(socket);
-    pipeline(socket, connect(CLIENT_PORT, address), socket, () => socket.destroy());
+    pipeline(socket, connect(CLIENT_PORT, service.address), socket, () => socket.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => {
@@ -51,13 +53,22 @@ async function forward(t, address) {
 }
 
 /** The example's manifest, with the test's servers and small volumes. */
-function manifest(cwd, { issuer, jwksUrl }, chat) {
+function manifest(cwd, { url, provider, chat, mail }) {
   const documents = requireTool("yaml").parseAllDocuments(readFileSync(join(cwd, "cluster.yaml"), "utf8"));
   const [settings, cluster] = documents.map((document) => document.toJS());
-  Object.assign(settings.data, { OIDC_ISSUER: issuer, NOTIFY_URL: chat.url });
-  Object.assign(cluster.spec.endUsers.jwt, { issuer, jwksUrl });
+  Object.assign(settings.data, { OIDC_ISSUER: provider.issuer, MAIL_URL: mail.url, NOTIFY_URL: chat.url });
+  cluster.spec.endUsers.publicUrl = url;
   Object.assign(cluster.spec, { storage: { size: "400Mi" }, volumeClaims: { whenDeleted: "Delete" } });
   return { settings, cluster };
+}
+
+/** The Secret for logins, as the example's README creates it. */
+function logins(provider, mail) {
+  const random = () => randomBytes(32).toString("hex");
+  const keys = `{"kty": "oct", "k": "${random()}"}`;
+  const own = { BETTER_AUTH_SECRET: random(), BETTER_AUTH_SIGNING_KEY: keys, keys };
+  const stringData = { ...own, MAIL_TOKEN: mail.token, OIDC_CLIENT_SECRET: provider.clientSecret };
+  return { apiVersion: "v1", kind: "Secret", metadata: { name: "tracker-logins" }, stringData };
 }
 
 function tools({ cwd, run }) {
@@ -90,12 +101,16 @@ function tools({ cwd, run }) {
 test("tracker on Kubernetes", async (t) => {
   const [project, provider, chat] = await Promise.all([buildProject(), startProvider(t, GATEWAY), startChat(t, GATEWAY)]);
   const { kubectl, get, apply, pods, condition, holds, flower, setSecrets, nodeUrls, containers } = tools(project);
-  const { settings, cluster } = manifest(project.cwd, provider, chat);
+  const service = {};
+  const [url, mail] = await Promise.all([forward(t, service), startMail(t, GATEWAY)]);
+  const { settings, cluster } = manifest(project.cwd, { url, provider, chat, mail });
   const withMock = structuredClone(cluster);
   withMock.spec.app.egress.allow.push(GATEWAY);
 
   await step(t, "AppDeployed names a missing key, until the Secret has it", async () => {
-    await kubectl("create", "configmap", "tracker-app", "--from-file=dist/app.js");
+    await project.run("gzip", "--no-name", "--keep", "--force", "dist/app.js");
+    await kubectl("create", "configmap", "tracker-app", "--from-file=app.js=dist/app.js.gz");
+    await apply(logins(provider, mail));
     await setSecrets({ WEBHOOK_SECRET: SECRETS.WEBHOOK_SECRET });
     await apply(settings);
     await apply(withMock);
@@ -116,9 +131,9 @@ test("tracker on Kubernetes", async (t) => {
   });
 
   const started = await containers();
-  const url = await forward(t, (await get("service", "tracker")).spec.clusterIP);
-  const visitors = await startVisitors(t, url);
-  const site = { url, nodeUrls, flower, visitors, chat, setSecrets, patiently };
+  service.address = (await get("service", "tracker")).spec.clusterIP;
+  const visitors = await startVisitors(t, url, mail);
+  const site = { url, nodeUrls, flower, visitors, chat, mail, setSecrets, patiently };
   const { alice, carol } = await runScenario(t, site);
   await step(t, "the rotation restarted no pod", async () => assert.deepEqual(await containers(), started));
   assert.deepEqual(visitors.errors(), []);

@@ -1,46 +1,35 @@
-// The `oidc-provider` package on loopback. Its accounts are `name@team`, or a name without a team.
+// The `oidc-provider` package on loopback. It knows an account for every name.
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { text } from "node:stream/consumers";
 import { requireTool } from "../support.mjs";
 import { listen } from "./listen.mjs";
 
 const { default: Provider } = await import(requireTool.resolve("oidc-provider"));
-const RESOURCE = "urn:tracker";
 const HOUR = 3600;
-
-function claimsOf(sub) {
-  const [name, partition] = sub.split("@");
-  return { sub, name, partition };
-}
+const CLIENT_SECRET = "the-client-secret";
 
 const configuration = () => ({
   clients: [
     {
       client_id: "tracker",
+      client_secret: CLIENT_SECRET,
       // A native client may redirect to any port on loopback.
       application_type: "native",
-      redirect_uris: ["http://127.0.0.1/v1/p/_/http/web"],
-      grant_types: ["authorization_code", "refresh_token"],
-      token_endpoint_auth_method: "none",
+      redirect_uris: ["http://127.0.0.1/api/auth/callback/sso"],
+      token_endpoint_auth_method: "client_secret_post",
     },
   ],
   jwks: { keys: [generateKeyPairSync("rsa", { modulusLength: 2048 }).privateKey.export({ format: "jwk" })] },
   cookies: { keys: [randomUUID()] },
-  claims: { openid: ["sub"], profile: ["name"] },
-  findAccount: (_ctx, accountId) => ({ accountId, claims: () => claimsOf(accountId) }),
-  extraTokenClaims: (_ctx, token) => claimsOf(token.accountId),
-  clientBasedCORS: () => true,
-  issueRefreshToken: () => true,
-  ttl: { AccessToken: HOUR, Grant: HOUR, IdToken: HOUR, Interaction: HOUR, RefreshToken: HOUR, Session: HOUR },
-  features: {
-    // The built-in login page loads a font from the internet.
-    devInteractions: { enabled: false },
-    resourceIndicators: {
-      defaultResource: () => RESOURCE,
-      useGrantedResource: () => true,
-      getResourceServerInfo: () => ({ audience: "tracker", scope: "", accessTokenFormat: "jwt" }),
-    },
-  },
+  claims: { openid: ["sub"], profile: ["name", "partition"], email: ["email", "email_verified"] },
+  // The tracker must ignore a team that the provider names.
+  findAccount: (_ctx, sub) => ({
+    accountId: sub,
+    claims: () => ({ sub, name: sub, email: `${sub}@sso.example`, email_verified: true, partition: "acme" }),
+  }),
+  ttl: { AccessToken: HOUR, Grant: HOUR, IdToken: HOUR, Interaction: HOUR, Session: HOUR },
+  // The built-in login page loads a font from the internet.
+  features: { devInteractions: { enabled: false } },
 });
 
 async function logIn(provider, request, response) {
@@ -50,19 +39,21 @@ async function logIn(provider, request, response) {
   }
   const accountId = new URLSearchParams(await text(request)).get("account");
   const grant = new provider.Grant({ accountId, clientId: "tracker" });
-  grant.addOIDCScope("openid profile");
+  grant.addOIDCScope("openid profile email");
   await provider.interactionFinished(request, response, { login: { accountId }, consent: { grantId: await grant.save() } });
 }
 
-/** `keysHost` is the address at which the nodes fetch the keys. */
-export async function startProvider(t, keysHost = "127.0.0.1") {
-  const issuer = await listen(t, "127.0.0.1", (request, response) =>
+/** `host` is the address at which the nodes reach it. The browser reaches it on loopback. */
+export async function startProvider(t, host = "127.0.0.1") {
+  const issuer = await listen(t, host, (request, response) => serve(request, response));
+  const pages = await listen(t, "127.0.0.1", (request, response) =>
     request.url.startsWith("/interaction/") ? logIn(provider, request, response) : serve(request, response),
   );
   const provider = new Provider(issuer, configuration());
+  provider.use(async (ctx, next) => {
+    await next();
+    if (ctx.oidc?.route === "discovery") ctx.body.authorization_endpoint = `${pages}/auth`;
+  });
   const serve = provider.callback();
-  const keys = await listen(t, keysHost, (request, response) =>
-    request.url === "/jwks" ? serve(request, response) : response.writeHead(404).end(),
-  );
-  return { issuer, jwksUrl: `${keys}/jwks` };
+  return { issuer, clientSecret: CLIENT_SECRET };
 }

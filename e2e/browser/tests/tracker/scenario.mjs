@@ -4,7 +4,8 @@ import { createHash } from "node:crypto";
 import { connect } from "../../../../node/sdk/client/client.js";
 import { eventually, screenshot } from "../support.mjs";
 import { FLAKY } from "./chat.mjs";
-import { article, button, call, deliver, hmac, openIssue, shows, tokenOf } from "./users.mjs";
+import { limitAttempts, resetPassword } from "./logins.mjs";
+import { article, button, call, deliver, hmac, openIssue, shows, submit, tokenOf } from "./users.mjs";
 
 export const SECRETS = { WEBHOOK_SECRET: "first-webhook-secret", NOTIFY_TOKEN: "first-notify-token" };
 const ROTATED = { WEBHOOK_SECRET: "second-webhook-secret", NOTIFY_TOKEN: "second-notify-token" };
@@ -33,15 +34,16 @@ async function rowsOf({ flower }, partition, table) {
 
 async function signUp(site, pages) {
   const { visitors, flower } = site;
+  Object.assign(pages, { alice: await visitors.signUp("alice"), carol: await visitors.signIn("carol"), bob: await visitors.signUp("bob") });
   for (const [name, team] of [["alice", "acme"], ["carol", "globex"]]) {
-    pages[name] = await visitors.signIn(`${name}@${team}`);
-    await button(pages[name], `Create team ${team}`).click();
+    await submit(pages[name], "Create team", { "Team name": team });
     await pages[name].getByText("No issues.").waitFor();
   }
-  pages.bob = await visitors.signIn("bob@acme");
-  const again = await call(site.url, "_/http/signUp", { token: await tokenOf(pages.bob), body: "" });
-  assert.deepEqual(again.body, { name: "acme", state: "ready" });
-  for (const page of [pages.alice, pages.bob]) await page.getByText("Team acme").click();
+  await pages.alice.getByText("Team acme").click();
+  await button(pages.alice, "Invite").click();
+  site.usedInvitation = await pages.alice.locator("code").textContent();
+  await submit(pages.bob, "Join team", { Invitation: site.usedInvitation });
+  await pages.bob.getByText("Team acme").click();
   const members = pages.bob.getByLabel("Members").getByRole("listitem");
   await eventually(async () => assert.deepEqual(await members.allTextContents(), ["alice (admin)", "bob"]));
 
@@ -67,25 +69,34 @@ async function shareIssues(site, { alice, bob, carol }) {
   await screenshot(alice, "tracker");
 }
 
-async function keepTeamsApart({ url, visitors }, { carol }) {
+async function keepTeamsApart({ url, visitors, flower, usedInvitation }, { bob, carol }) {
   const dave = await visitors.signIn("dave");
-  await dave.getByText("Your account belongs to no team").waitFor();
+  await flower("partition", "create", "reserved");
+  await submit(dave, "Create team", { "Team name": "reserved" });
+  await dave.getByText("That name is taken").waitFor();
+  await submit(dave, "Join team", { Invitation: usedInvitation });
+  await dave.getByText("The invitation is invalid, used or expired").waitFor();
+  await submit(dave, "Create team", { "Team name": "acme" });
+  await dave.getByText("That name is taken").waitFor();
+  const headers = { origin: url };
+  await dave.request.post(`${url}/api/auth/update-user`, { headers, data: { name: "dave", partition: "acme", team: "acme" } });
   const [ofGlobex, ofNoTeam] = [await tokenOf(carol), await tokenOf(dave)];
   for (const [userToken, partition] of [[ofGlobex, "acme"], [ofGlobex, "_"], [ofNoTeam, "acme"], [ofNoTeam, "_"]]) {
     const client = connect(url, { userToken, partition });
     await assert.rejects(client.query("issues"), { code: "forbidden" });
-    await assert.rejects(client.mutate("join"), { code: "forbidden" });
+    await assert.rejects(client.mutate("openIssue", { title: "Intruder" }), { code: "forbidden" });
     await assert.rejects(client.action("webhookKey"), { code: "forbidden" });
     client.close();
   }
   const own = connect(url, { userToken: ofGlobex, partition: "globex" });
-  const founder = { subject: "carol@globex", name: "carol" };
-  await assert.rejects(own.action("provision", { team: "1", name: "acme", founder }), { code: "forbidden" });
+  const member = { subject: "carol", name: "carol" };
+  await assert.rejects(own.action("provision", { team: "acme", member, isFounder: false }), { code: "forbidden" });
+  await assert.rejects(own.mutate("createTeam", { name: "acme" }), { code: "forbidden" });
   own.close();
-  const named = await call(url, "_/http/signUp", { token: ofGlobex, body: { name: "acme" } });
-  assert.equal(named.body.name, "globex");
-  assert.equal((await call(url, "acme/http/signUp", { token: ofGlobex, body: "" })).status, 404);
-  assert.equal((await call(url, "_/http/signUp", { body: "" })).status, 401);
+  const asBob = connect(url, { userToken: await tokenOf(bob), partition: "acme" });
+  await assert.rejects(asBob.action("invite"), { code: "fault:no-admin" });
+  asBob.close();
+  assert.equal((await call(url, "acme/http/auth/token")).status, 404);
   await dave.close();
 }
 
@@ -145,6 +156,7 @@ async function notify(site, { carol }) {
 
 async function receiveWebhooks({ nodeUrls, url }, { alice }) {
   await button(alice, "Show webhook key").click();
+  await alice.getByText("Webhook key:").waitFor();
   const key = await alice.locator("code").textContent();
   assert.equal(key, hmac(SECRETS.WEBHOOK_SECRET, "acme"));
   const nodes = await nodeUrls();
@@ -201,9 +213,11 @@ async function deleteRelatedRows(site, { alice, bob }) {
   await eventually(async () => assert.equal((await list()).body.rows[0].assignee, member));
   const asBob = connect(site.url, { userToken: await tokenOf(bob), partition: "acme" });
   await assert.rejects(asBob.mutate("removeMember", { member }), { code: "forbidden" });
-  asBob.close();
   await button(alice, "Remove").click();
   await button(alice, "Remove").waitFor({ state: "detached" });
+  await assert.rejects(asBob.query("issues"), { code: "forbidden" });
+  asBob.close();
+  await eventually(async () => assert.equal(JSON.parse(Buffer.from((await tokenOf(bob)).split(".")[1], "base64url")).partition, null));
   assert.equal((await list()).status, 401);
   assert.deepEqual((await rowsOf(site, "acme", "issues")).filter(({ assignee }) => assignee), []);
   assert.deepEqual((await rowsOf(site, "acme", "comments")).map(({ author, text }) => [author, text]), [[undefined, MARKUP]]);
@@ -241,7 +255,9 @@ async function rotateSecrets(site) {
 export async function runScenario(t, site) {
   const pages = {};
   const checks = {
-    "teams sign up, and land in both groups": signUp,
+    "users sign up with a password or a provider, and their teams land in both groups": signUp,
+    "a reset link works once and ends other sessions, and signing out ends one": resetPassword,
+    "all nodes share the limit on wrong passwords": limitAttempts,
     "a team shares issues and comments live, as text": shareIssues,
     "nobody gets into another team": keepTeamsApart,
     "search ranks, folds and updates": search,

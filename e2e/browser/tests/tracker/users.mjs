@@ -8,8 +8,17 @@ export const article = (page, title) => page.locator("article").filter({ has: pa
 export const shows = (page, titles) =>
   eventually(async () => assert.deepEqual(await page.locator("main[aria-busy=false] h2").allTextContents(), titles));
 
+export const PASSWORD = "a long enough password";
+
+/** Fills in fields by their labels, and clicks a button. */
+export async function submit(page, name, fields) {
+  await button(page, name).waitFor();
+  for (const [label, value] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(value);
+  await button(page, name).click();
+}
+
 /** Starts Chromium. `errors()` lists those of all its pages. */
-export async function startVisitors(t, url) {
+export async function startVisitors(t, url, mail) {
   const browser = await startBrowser();
   t.after(() => browser.close());
   const tabs = [];
@@ -19,20 +28,31 @@ export async function startVisitors(t, url) {
     await tab.page.goto(`${url}/v1/p/_/http/web`);
     return tab.page;
   }
+  /** With a password, as `NAME@example.com`. */
+  async function signUp(name) {
+    const [page, email] = [await visit(), `${name}@example.com`];
+    await button(page, "I am new here").click();
+    await submit(page, "Sign up", { Name: name, Email: email, Password: PASSWORD });
+    await page.getByText("Open the link in our mail").waitFor();
+    await page.goto(await mail.link(email, "Verify"));
+    await submit(page, "Sign in", { Email: email, Password: PASSWORD });
+    await button(page, "Sign out").waitFor();
+    return page;
+  }
+  /** Through the OpenID Connect provider. */
   async function signIn(account) {
     const page = await visit();
-    await button(page, "Sign in").click();
+    await button(page, "Single sign-on").click();
     await page.getByLabel("Account").fill(account);
     await page.keyboard.press("Enter");
     await button(page, "Sign out").waitFor();
     return page;
   }
-  return { visit, signIn, errors: () => tabs.flatMap(({ errors }) => errors) };
+  return { visit, signUp, signIn, errors: () => tabs.flatMap(({ errors }) => errors) };
 }
 
-/** The access token that the provider gave to a page. */
-export const tokenOf = (page) =>
-  page.evaluate(() => JSON.parse(Object.entries(sessionStorage).find(([key]) => key.startsWith("oidc.user:"))[1]).access_token);
+/** A new token for the page's session; undefined if it has none. */
+export const tokenOf = (page) => page.evaluate(async () => (await (await fetch("/api/auth/token")).json()).token);
 
 export async function openIssue(page, title, description = "") {
   await page.getByLabel("Title").fill(title);
