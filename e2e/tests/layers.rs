@@ -18,8 +18,8 @@ const CRATES: &[(&str, &str)] = &[
     ),
     (
         "node/server/src",
-        "server http actions service cluster backup capacity group users partition consensus \
-         workers metrics net env host config log",
+        "server http actions service files cluster backup capacity group users partition \
+         consensus workers metrics net env host config log",
     ),
     (
         "operator/src",

@@ -1,5 +1,9 @@
 // Types of `@flower/sdk`, for editors and for `tsc --noEmit`. The node provides the module.
 
+import type { FileMethods, FileTable } from "./files.js";
+
+export { type FileFields, type FileRule, type Files, files } from "./files.js";
+
 declare const table_: unique symbol;
 declare const optional_: unique symbol;
 declare const derived_: unique symbol;
@@ -250,6 +254,9 @@ export interface Writer<R = any, Input = Without<R, "id">> extends Reader<R> {
   delete(id: string): boolean;
 }
 
+/** Only an upload creates the row of a file, and the fields that describe its bytes never change. */
+type FileWriter<R, Input> = Omit<Writer<R, Without<Input, "type" | "size" | "sha256" | "createdAt">>, "insert" | "replace">;
+
 type Without<R, Names> = { [K in keyof R as K extends Names ? never : K]: R[K] };
 
 /** A declared derived value. */
@@ -280,7 +287,8 @@ type Reading<T> = T extends Table<infer Name, infer F, infer I>
   ? Reader<Row<F, Name>> & Indexes<Row<F, Name>, I>
   : never;
 type Writing<T> = T extends Table<infer Name, infer F, infer I>
-  ? Writer<Row<F, Name>, InputOf<F>> & Indexes<Row<F, Name>, I>
+  ? (T extends FileTable ? FileWriter<Row<F, Name>, InputOf<F>> : Writer<Row<F, Name>, InputOf<F>>) &
+      Indexes<Row<F, Name>, I>
   : never;
 type Value<D> = D extends Derived<any, infer K, infer V, infer Index>
   ? ValueReader<ObjectOf<K>, V> & {
@@ -477,7 +485,7 @@ export interface CallOptions {
 }
 
 /** The context of an action or an endpoint. Without `as`, its calls run as the service, so no `allow` rule applies to them. */
-export interface Context {
+export interface Context extends FileMethods {
   /** The caller of an action. It is `service` for a scheduled one, and `anonymous` in an endpoint. */
   readonly caller: Caller;
   readonly partition: string;
@@ -506,7 +514,7 @@ export interface Context {
   /** Creates a partition, and returns false if it already exists. It needs `managesPartitions`. */
   createPartition(
     name: string,
-    options?: { quota?: { storedBytes?: number; callsPerSecond?: number; watches?: number } },
+    options?: { quota?: { storedBytes?: number; fileBytes?: number; callsPerSecond?: number; watches?: number } },
   ): Promise<boolean>;
   /** Hashes a password with Argon2id and a random salt. */
   hashPassword(password: string): Promise<string>;

@@ -2,6 +2,7 @@
 // nothing here touches data.
 
 import { actionDeclarations } from "./actions.js";
+import { fileDeclaration } from "./files.js";
 import { jobDeclarations, LEASE } from "./jobs.js";
 import { expiryField, fieldRules, textIndex } from "./schema.js";
 
@@ -12,6 +13,7 @@ const declaredFunctions = [];
 const declaredJobs = [];
 const declaredVariables = [];
 const declaredMigrations = [];
+const declaredFiles = [];
 // Ignored arguments and options. They fail a new deployment, but a stored bundle still loads.
 const problems = [];
 let sealed = false;
@@ -370,6 +372,9 @@ export const { action, endpoint, secret, variable } = actionDeclarations({
   },
 });
 
+/** Declares a kind of file, and the table of its rows. */
+export const files = fileDeclaration({ t, table, refuseUnknown, register: (kind) => declaredFiles.push(kind) });
+
 /** Declares a migration: `(row, tx) => changes` runs once for each existing row, in every partition. */
 export function migration(name, table, handler) {
   if (typeof name !== "string" || typeof handler !== "function" || arguments.length !== 3) {
@@ -422,6 +427,7 @@ export function declared() {
     jobs: declaredJobs,
     variables: declaredVariables,
     migrations: declaredMigrations,
+    files: declaredFiles,
     problems,
   };
 }

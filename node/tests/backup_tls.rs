@@ -5,7 +5,7 @@ mod clocks;
 mod faults;
 mod groups;
 mod in_place;
-mod s3;
+pub mod s3;
 mod schedules;
 mod tenants;
 mod tls;

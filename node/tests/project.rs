@@ -178,6 +178,32 @@ fn deletions_follow_their_rules() {
     node_test("deleting.mjs");
 }
 
+/// Runs a test of files against an S3 server.
+fn files_test(file: &str) {
+    use crate::backup_tls::s3::{S3, URL};
+    let dir = tempfile::tempdir().unwrap();
+    let s3 = S3::start(dir.path());
+    let server = serde_json::json!({
+        "url": URL, "endpoint": s3.endpoint, "credentials": s3.credentials, "objects": s3.objects,
+    });
+    node_test_with(file, &[("S3_SERVER", server.to_string())]);
+}
+
+#[test]
+fn files_pass_through_every_node() {
+    files_test("files.mjs");
+}
+
+#[test]
+fn files_are_read_and_written_by_actions() {
+    files_test("files-actions.mjs");
+}
+
+#[test]
+fn files_are_swept_once_nothing_can_need_them() {
+    files_test("files-sweep.mjs");
+}
+
 #[test]
 fn calls_appear_in_logs_and_metrics() {
     node_test("logs.mjs");

@@ -286,6 +286,7 @@ reasons! {
     BackupInvalid,
     EndUsersInvalid,
     EgressInvalid,
+    FilesInvalid,
     Archived,
     WaitingForSnapshot,
     ArchivingFailed,
@@ -356,6 +357,7 @@ impl Reason {
                 | Self::MaintenanceInvalid
                 | Self::TlsInvalid
                 | Self::BackupInvalid
+                | Self::FilesInvalid
                 | Self::EndUsersInvalid
                 | Self::EgressInvalid
         )

@@ -14,6 +14,7 @@ pub mod capacity;
 pub mod containers;
 pub mod end_users;
 pub mod expose;
+pub mod files;
 pub mod generate;
 pub mod maintenance;
 pub mod partition;
@@ -221,6 +222,10 @@ pub struct FlowerClusterSpec {
     /// Creates a NetworkPolicy that restricts connections to the pods. Disabled when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network_policy: Option<security::NetworkPolicy>,
+
+    /// The store for the application's files. Disabled when absent. Changing it restarts the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub files: Option<files::Files>,
 
     /// Scheduled snapshots and continuous log archiving. Changing the store, the retention or the
     /// interval restarts the pods.

@@ -13,6 +13,7 @@ pub mod egress;
 pub mod explain;
 pub mod export;
 pub mod features;
+pub mod files;
 pub mod ids;
 pub mod integrity;
 pub mod jobs;

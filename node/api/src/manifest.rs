@@ -10,6 +10,7 @@ use crate::{
     access::Allow,
     actions::{Action, Variable},
     features::FeatureLevel,
+    files::FileKind,
     jobs::Declaration,
     migrations::Migration,
 };
@@ -34,6 +35,9 @@ pub struct Manifest {
     /// Variables and secrets by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub variables: BTreeMap<String, Variable>,
+    /// Kinds of files by name. Each has a table of that name in `tables`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, FileKind>,
     /// Migrations, in the order in which they run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub migrations: Vec<Migration>,
@@ -42,6 +46,9 @@ pub struct Manifest {
 impl Manifest {
     /// The feature level that a group needs to run the bundle.
     pub fn feature_level(&self) -> FeatureLevel {
+        if !self.files.is_empty() {
+            return FeatureLevel::WORKFLOWS;
+        }
         let indexes = self
             .tables
             .values()

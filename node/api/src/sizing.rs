@@ -370,6 +370,11 @@ pub fn actions_bytes(limit: u64) -> u64 {
     (limit / 16).clamp(4 * MIB, GIB)
 }
 
+/// The memory of a node's uploads and downloads. The least holds one part of an upload to S3.
+pub fn files_bytes(limit: u64) -> u64 {
+    (6 * MIB + limit.saturating_sub(250 * MIB) / 12).min(256 * MIB)
+}
+
 /// The lowest limit, in whole MiB, that [`resplit`] accepts.
 pub fn min_limit(running: &MemoryPlan, policy: CachePolicy, load: Workload) -> u64 {
     let (mut refused, mut accepted) = (0, running.limit_bytes.div_ceil(MIB));

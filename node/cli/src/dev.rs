@@ -140,7 +140,8 @@ fn settings(
     ]);
     let given = fixed
         .or_environment(&environment)
-        .or(defaults(host, app, port));
+        .or(defaults(host, app, port))
+        .or([file_store(data)]);
     let config = Config::from_given(&given, "dev").map_err(|e| e.to_string())?;
     let config = Config {
         dev: true,
@@ -165,6 +166,12 @@ fn defaults(host: &Host, app: &Path, port: u16) -> [(&'static str, String); 10] 
         ("public-url", format!("http://127.0.0.1:{port}")),
         ("app-env", env_file(app).display().to_string()),
     ]
+}
+
+/// The default store for files: a folder of the data directory, which all local nodes share.
+fn file_store(data: &Path) -> (&'static str, String) {
+    let data = std::path::absolute(data).unwrap_or_else(|_| data.to_owned());
+    ("files-url", format!("file://{}/files", data.display()))
 }
 
 /// The `.env` file beside the nearest `package.json`, or else beside the application.

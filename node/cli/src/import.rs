@@ -85,6 +85,11 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
     let unordered = application::unordered_migrations(client, at).await;
     sender.step(&Step::Finish(whole.end.counts), "").await?;
     sender.bar.finish_and_clear();
+    let imported = client.deployment(at).await.ok().flatten();
+    let files = match imported.is_none_or(|active| active.manifest.files.is_empty()) {
+        true => None,
+        false => crate::files::after_import(client, at, &partition).await,
+    };
     let warning = if partition == PartitionId::ROOT {
         application::after_root_import(client, at, before.map(|active| active.hash)).await
     } else {
@@ -92,6 +97,7 @@ pub(super) async fn import(args: ImportArgs, output: Output) -> Result<(), Failu
         let warning = progress::showing("deploying the cluster's application", switch).await;
         application::join(warning, unordered)
     };
+    let warning = application::join(warning, files);
     if let Some(warning) = &warning {
         print::complain(format_args!("warning: {warning}"));
     }

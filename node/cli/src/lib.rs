@@ -27,6 +27,7 @@ mod deploy;
 mod explain;
 mod export;
 mod failure;
+mod files;
 mod footprint;
 mod fork;
 mod import;
@@ -138,6 +139,9 @@ enum Command {
     /// The whole file is validated before anything is written. To resume an interrupted import,
     /// run the same command again.
     Import(Box<import::ImportArgs>),
+    /// Check or sweep the file store.
+    #[command(subcommand)]
+    Files(files::FilesCommand),
     /// Take, verify or list backups of a group whose nodes have FLOWER_BACKUP_URL.
     Backup(backup::BackupArgs),
     /// Restore a backup into a new data directory, or export one partition from it.
@@ -251,6 +255,7 @@ pub fn run() -> ExitCode {
         Command::Openapi(args) => block_on(openapi::openapi(args)),
         Command::Export(args) => block_on(export::export(args, output)),
         Command::Import(args) => block_on(import::import(*args, output)),
+        Command::Files(command) => block_on(files::files(command, output)),
         Command::Backup(args) => block_on(backup::backup(args, output)),
         Command::Restore(args) => block_on(restore::restore(args, output)),
         Command::Clock(args) => block_on(clock::clock(args, output)),

@@ -51,7 +51,12 @@ impl Prepared {
     ///
     /// # Errors
     /// A human-readable message if the settings do not fit the limit or a file is unreadable.
-    pub fn new(mut config: Config, host: Host) -> Result<Self, String> {
+    pub fn new(config: Config, host: Host) -> Result<Self, String> {
+        Self::with_files(config, host, false)
+    }
+
+    /// Like [`Self::new`]. With `files`, the plan has a share for uploads and downloads.
+    fn with_files(mut config: Config, host: Host, files: bool) -> Result<Self, String> {
         open_files::raise_and_fit(&mut config);
         let cgroup = Cgroup::find(&host);
         let (limit, limit_source) = match config.memory_limit_bytes {
@@ -60,11 +65,12 @@ impl Prepared {
                 .ok_or("cannot determine this host's memory size; set FLOWER_MEMORY_LIMIT_BYTES")?,
         };
         config.workers = Policy::of(&config)
+            .with_files(files)
             .workload(limit, cpu_limit(&host))
             .workers;
         let mut plan = config
             .profile
-            .split(limit, config.cache, config.workload())
+            .split_for(limit, config.cache, config.workload(), files)
             .map_err(|e| format!("{e} (limit taken from {limit_source})"))?;
         if limit_source == LimitSource::Host {
             plan = plan.without_limit(config.cache, config.workload());
@@ -182,10 +188,11 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Runs a node until a signal or a fatal error.
 pub fn run(matches: &clap::ArgMatches) -> ExitCode {
     let host = Host::default();
+    let given = Given::collect(matches, &environment());
     let prepared = read_settings(matches, &host).map_err(|e| e.to_string());
     let prepared = prepared.and_then(|config| {
         logging::start(config.log_format, &config.log_filter).map_err(|e| e.to_string())?;
-        let prepared = Prepared::new(config, host)?;
+        let prepared = Prepared::with_files(config, host, Options::of(&given).has_files())?;
         prepared.log_plan();
         abort_on_panic();
         let (consensus, requests) = runtimes()?;
@@ -199,7 +206,6 @@ pub fn run(matches: &clap::ArgMatches) -> ExitCode {
         }
     };
     let consensus = consensus.as_ref().map(|runtime| runtime.handle().clone());
-    let given = Given::collect(matches, &environment());
     match runtime.block_on(until_stopped(prepared, &given, consensus)) {
         Ok(Stop::Restart) => {
             eprintln!(
@@ -245,6 +251,7 @@ async fn until_stopped(
 ) -> Result<Stop, Fatal> {
     let spare_files = open_files::spare(&prepared.config);
     let policy = Policy::of(&prepared.config).with_watches(&prepared.config, given, spare_files);
+    let policy = policy.with_files(Options::of(given).has_files());
     prepared.tokens.set_provider(ProviderOptions::of(given));
     let mut signals = Signals::new()?;
     let mut parts = tokio::select! {

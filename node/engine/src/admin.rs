@@ -1,7 +1,8 @@
-//! Administrative operations: export, import, explain and lint.
+//! Administrative operations: export, import, explain, lint, and the upkeep of files.
 
 pub mod dry_run;
 pub mod explain;
 pub mod export;
+pub mod files;
 pub mod import;
 pub mod lint;

@@ -3,6 +3,7 @@
 pub(crate) mod cell;
 pub(crate) mod codec;
 pub mod entry;
+pub(crate) mod files;
 pub(crate) mod index;
 pub(crate) mod jobs;
 pub mod key;

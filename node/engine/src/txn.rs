@@ -3,6 +3,7 @@
 mod caller;
 pub(crate) mod cursor;
 pub(crate) mod derived;
+mod files;
 pub(crate) mod indexes;
 pub mod receipt;
 pub(crate) mod references;

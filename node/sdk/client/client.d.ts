@@ -174,6 +174,47 @@ export interface WorkOptions {
   onError?: (error: unknown, message?: Message<unknown>) => void;
 }
 
+/** The bytes of an upload. A stream is sent only once, without retries. */
+export type FileBody = Blob | string | ArrayBuffer | ArrayBufferView | ReadableStream<Uint8Array>;
+
+/** The bytes of a transfer so far. An upload starts again from zero when it is retried. */
+export interface Progress {
+  loaded: number;
+  /** Absent if the size is not known. */
+  total?: number;
+}
+
+export interface TransferOptions {
+  /** How long to retry after the first failure; 60,000 by default. It does not limit the transfer. */
+  timeoutMs?: number;
+  /** Cancels the transfer. */
+  signal?: AbortSignal;
+  onProgress?: (progress: Progress) => void;
+}
+
+export interface UploadOptions extends TransferOptions {
+  /** That of a `File` by default. */
+  name?: string;
+  /** The media type; that of a `Blob` by default. */
+  type?: string;
+  /** The values of the declaration's own `fields`. */
+  fields?: object;
+  /** The idempotency key; a new UUIDv7 by default. */
+  key?: string;
+}
+
+export interface DownloadOptions extends TransferOptions {
+  /** The bytes from `start` up to, but not including, `end`. */
+  range?: { start?: number; end?: number };
+}
+
+export interface FileUrlOptions extends CallOptions {
+  /** From a second to seven days. An hour by default, or no limit for a file that anyone may read. */
+  expiresInMs?: number;
+  /** Makes a browser save the file instead of showing it. */
+  download?: boolean;
+}
+
 export interface Client {
   /** Highest revision that this client has seen in its partition. */
   readonly revision: number;
@@ -210,6 +251,12 @@ export interface Client {
     handler: (message: Message<Body>, context: WorkContext) => unknown,
     options?: WorkOptions,
   ): Promise<void>;
+  /** Stores a file at most once, retrying with the same idempotency key, and returns its id. */
+  upload(kind: string, body: FileBody, options?: UploadOptions): Promise<string>;
+  /** Returns a response whose body is the file. Reading the body fails unless it arrives whole. */
+  download(kind: string, id: string, options?: DownloadOptions): Promise<Response>;
+  /** A URL that reads a file as this caller, without a token: for `<img>`, `<video>` and links. */
+  fileUrl(kind: string, id: string, options?: FileUrlOptions): Promise<string>;
   /** Cancels all watches, workers and calls. The client from `connect` also closes those of other partitions. */
   close(): void;
 }

@@ -458,6 +458,8 @@ class Client {
   #connection = Object.freeze({ status: "connecting", pending: 0 });
   /** @type {Set<(connection: import("./client.js").Connection) => void>} */
   #listeners = new Set();
+  /** @type {import("./files.js").Transfers | undefined} */
+  #transfers;
   revision = 0;
 
   constructor(urls, options) {
@@ -631,6 +633,33 @@ class Client {
     await worker.run(stop.signal).finally(stop.end);
   }
 
+  async upload(kind, body, options) {
+    return (await this.#files()).upload(kind, body, options);
+  }
+
+  async download(kind, id, options) {
+    return (await this.#files()).download(kind, id, options);
+  }
+
+  async fileUrl(kind, id, options) {
+    return (await this.#files()).fileUrl(kind, id, options);
+  }
+
+  async #files() {
+    const { Transfers } = await import("./files.js");
+    return (this.#transfers ??= new Transfers({
+      persist: (options, run) => this.#persist(options, run),
+      call: (request, options) => this.#persist(options, (state) => this.#attempts(() => request, state)),
+      send: (request) => this.#send(request),
+      fetch: this.#fetch,
+      router: this.#router,
+      saw: (revision) => this.#saw(revision),
+      unreachable: (cause, key) => unreachable(this.#urls, cause, key),
+      ...{ abortable, cancelled, checkOptions, classify, encodeArgs, foreignError, fromProblem },
+      ...{ neverSent, pauseOf, problemOf, sleep, uuidv7 },
+    }));
+  }
+
   #workerCalls() {
     return {
       partition: this.#partition,
@@ -740,7 +769,7 @@ class Client {
       if (asking && !(cause instanceof MalformedToken)) tokenFailures.add(error);
       throw error;
     }
-    const response = await this.#fetch(url, { method, headers: all, body, signal });
+    const response = await (request.fetch ?? this.#fetch)(url, { method, headers: all, body, signal });
     this.#root.#answered = true;
     this.#router.learn(response);
     if (response.status === 401 && !refresh && this.#root.#userToken && all.authorization !== ANONYMOUS) {

@@ -7,6 +7,7 @@ mod crypto;
 mod driver;
 pub(crate) mod endpoint;
 mod fetch;
+mod files;
 mod memory;
 mod own_heaps;
 mod passwords;

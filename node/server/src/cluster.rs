@@ -3,6 +3,7 @@ mod admission;
 mod background;
 mod canaries;
 mod deploy;
+pub(crate) mod files;
 pub(crate) mod groups;
 mod locate;
 mod migrations;

@@ -14,6 +14,7 @@ mod backup;
 mod budgets;
 mod cors;
 mod environment;
+mod files;
 mod given;
 mod options;
 mod serve;
@@ -27,6 +28,7 @@ pub use budgets::{CallLimits, WatchLimits};
 use budgets::{call_limits, watch_limits};
 pub use cors::CorsOrigins;
 pub use environment::{CLI_VARIABLES, unknown_variables};
+pub(crate) use files::FileSettings;
 pub use given::Given;
 use given::Source;
 pub use options::{AppOptions, Options, WriteOptions, storage_checksums, storage_format};
@@ -202,6 +204,7 @@ impl Config {
         };
         WriteOptions::read(&mut read);
         AppOptions::read(&mut read);
+        files::read(&mut read);
         options::read_storage_format(&mut read);
         options::read_storage_checksums(&mut read);
         read.finish(config)

@@ -30,7 +30,7 @@ use crate::{
     config::{Options, ServeSettings},
     consensus::Consensus,
     env::{Env, External, Fatal, Mono},
-    metrics::Metrics,
+    metrics::{FileMetrics, Metrics},
     net::{forward::Forwarder, otlp::Tracer},
     partition::{
         quota::Gate,
@@ -59,6 +59,7 @@ pub(crate) struct Group {
     /// The services and variables that actions use.
     pub external: Arc<dyn External>,
     pub options: Options,
+    pub file_metrics: FileMetrics,
     pub router: Router,
     pub reader: Reader,
     pub queries: Queries,
@@ -130,6 +131,7 @@ impl Group {
             action_workers: ActionWorkers::new(env, settings.limits, settings.workers),
             external: env.external(&options.app),
             options,
+            file_metrics: metrics.files.clone(),
             settings: Arc::new(settings),
             exporting: Arc::new(Semaphore::new(1)),
             name: name.into(),

@@ -19,6 +19,7 @@ mod endpoints;
 mod envelope;
 mod explain;
 mod exports;
+mod files;
 mod fork;
 mod head_timer;
 mod health;
@@ -215,6 +216,7 @@ impl Front {
             self.0.tracer.get_or_init(|| tracer.clone());
         }
         self.start_actions(&service.components);
+        self.start_sweeps(&service.components);
         self.0
             .stage
             .store(Arc::new(Stage::Running(Box::new(service))));

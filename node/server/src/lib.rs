@@ -1,7 +1,7 @@
 //! The database server: runs the effects that the engine decides.
 //!
-//! Each module imports only those after it: `server`, `http`, `actions`, `service`, `cluster`,
-//! `backup`, `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`,
+//! Each module imports only those after it: `server`, `http`, `actions`, `service`, `files`,
+//! `cluster`, `backup`, `capacity`, `group`, `users`, `partition`, `consensus`, `workers`, `metrics`, `net`,
 //! `env`, `host`, `config`, `log`.
 
 #[macro_use]
@@ -15,6 +15,7 @@ mod cluster;
 pub mod config;
 pub mod consensus;
 pub mod env;
+mod files;
 pub mod group;
 pub mod host;
 pub mod http;

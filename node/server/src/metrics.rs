@@ -12,6 +12,7 @@ use prometheus::{
     Registry, TextEncoder,
 };
 
+mod files;
 mod functions;
 mod observed;
 mod scrape;
@@ -19,6 +20,7 @@ mod table;
 mod tenants;
 mod timers;
 
+pub(crate) use files::FileMetrics;
 pub(crate) use observed::Clocks;
 pub use observed::{CacheUse, FileUse, Observed, WatchStats};
 pub use table::{Kind, METRICS, Metric};
@@ -133,6 +135,7 @@ pub struct Metrics {
     registry: Registry,
     pub(crate) timers: timers::TimerMetrics,
     pub(crate) functions: functions::FunctionMetrics,
+    pub(crate) files: FileMetrics,
     calls: CallMetrics,
     /// Only the calls that did not come from another node.
     pub(crate) client_calls: CallMetrics,
@@ -167,6 +170,7 @@ impl Metrics {
         Self {
             timers: timers::TimerMetrics::new(&registry),
             functions: functions::FunctionMetrics::new(&registry),
+            files: FileMetrics::new(&registry),
             calls: CallMetrics::new(
                 &registry,
                 "flower_calls_total",

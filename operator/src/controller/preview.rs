@@ -14,11 +14,12 @@ use super::{
     validate::{Refusal, ValidatedCluster},
 };
 use crate::{
-    amount::Amount,
+    amount::{Amount, duration_ms},
     conditions::Reason,
     crd::restore::{FlowerRestore, RestoreStage},
     crd::{
         FlowerCluster, WhenDeleted,
+        backup::Store,
         partition::{DeletionPolicy, FlowerPartition},
         rollout::RolloutPhase,
     },
@@ -107,6 +108,9 @@ pub fn observed_cluster(
     }
     if live.is_some_and(|one| one.spec.deletion_protection) && !wanted.spec.deletion_protection {
         effects.add(DataAtRisk, UNPROTECTS);
+    }
+    if let Some(live) = live {
+        files(live, wanted, &mut effects);
     }
     let routes = |object: &FlowerCluster| object.spec.expose.clone().unwrap_or_default();
     if live.map(routes).unwrap_or_default() != routes(wanted) {
@@ -344,6 +348,27 @@ fn settings(
     }
 }
 
+fn files(live: &FlowerCluster, wanted: &FlowerCluster, effects: &mut Effects) {
+    let place = |store: &Store| {
+        (
+            store.url.clone(),
+            store.endpoint.clone(),
+            store.claim_name.clone(),
+        )
+    };
+    match (&live.spec.files, &wanted.spec.files) {
+        (Some(_), None) => effects.add(Disruption, "fails all uploads and downloads of files"),
+        (Some(old), Some(new)) if place(&old.store) != place(&new.store) => effects.add(
+            DataAtRisk,
+            "changes the file store; files are missing unless their objects are copied there",
+        ),
+        (Some(old), Some(new)) if duration_ms(&new.grace) < duration_ms(&old.grace) => {
+            effects.add(DataAtRisk, "deletes the bytes of deleted files sooner");
+        }
+        _ => {}
+    }
+}
+
 fn protection(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effects) {
     if (old.when_deleted, new.when_deleted) == (WhenDeleted::Retain, WhenDeleted::Delete) {
         effects.add(
@@ -402,6 +427,9 @@ pub fn partition(live: Option<&FlowerPartition>, wanted: &FlowerPartition) -> Ve
             Info,
             "an adopted partition gets exactly the quotas in spec.quota, and loses any others",
         );
+    }
+    if (spec.quota.file_bytes.as_ref()).is_some_and(|limit| limit.plausible_bytes().is_none()) {
+        effects.add(Refused, "spec.quota.fileBytes is not a size such as 500Mi");
     }
     let limit = spec.quota.stored_bytes.as_ref();
     match limit.map(Amount::plausible_bytes) {

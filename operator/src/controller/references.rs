@@ -7,7 +7,7 @@ use super::{
     groups::Group,
     observe::observed::{AppView, AuthView},
     plan::storage,
-    validate::ValidatedCluster,
+    validate::{ValidatedCluster, files},
 };
 use crate::{conditions::Reason, context::Ctx, crd::App, error::Error};
 
@@ -176,8 +176,21 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
         }
     }
     all.extend(application(cluster));
+    all.extend(file_credentials(cluster));
     all.extend(pod::references(&cluster.pod));
     all
+}
+
+fn file_credentials(cluster: &ValidatedCluster) -> Option<Reference<'_>> {
+    let volumes = &cluster.pod.volumes;
+    let volume = volumes.iter().find(|one| one.name == files::VOLUME)?;
+    Some(Reference {
+        kind: Kind::Secret,
+        name: volume.secret.as_ref()?.secret_name.as_deref()?,
+        field: "files.store.secretName".to_owned(),
+        key: None,
+        blocks_pods: false,
+    })
 }
 
 /// The sources in `spec.app`.

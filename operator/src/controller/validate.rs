@@ -33,6 +33,7 @@ mod autoscaling;
 pub mod backup;
 pub mod capacity;
 mod containers;
+pub(super) mod files;
 pub(super) mod maintenance;
 mod memory;
 pub mod tls;
@@ -93,7 +94,7 @@ pub struct ValidatedCluster {
     pub service: Service,
     /// Monitoring objects.
     pub monitoring: Monitoring,
-    /// Additions to the pods.
+    /// Additions to the pods, including those for `spec.files`.
     pub pod: Pod,
     /// Retention policy for claims when the object is deleted.
     pub when_deleted: WhenDeleted,
@@ -208,11 +209,10 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         ClusterName::new(&object.name_any()).or_else(|why| refuse(Reason::NameInvalid, why))?;
     let (resources, limit) = memory::resources(&autoscaling::resources(object))?;
     let cache = memory::cache_policy(&spec.cache)?;
-    autoscaling::check(object, cache)?;
-    let memory = match memory_plan(limit, cache, &spec.pod) {
-        Ok(plan) => plan,
-        Err(cannot) => return refuse(Reason::MemoryTooSmall, cannot.to_string()),
-    };
+    let pod = files::pod(spec)?;
+    autoscaling::check(object, cache, &pod)?;
+    let memory = memory_plan(limit, cache, &pod);
+    let memory = memory.or_else(|cannot| refuse(Reason::MemoryTooSmall, cannot.to_string()))?;
     check_storage(&spec.storage.size)?;
     check_names(spec)?;
     maintenance::check(spec.maintenance.as_ref())?;
@@ -253,7 +253,7 @@ pub fn validate(object: &FlowerCluster, default_image: &str) -> Result<Validated
         auth_secret: spec.auth.secret_name.clone().unwrap_or(generated),
         service: spec.service.clone(),
         monitoring: spec.monitoring.clone(),
-        pod: spec.pod.clone(),
+        pod,
         when_deleted: spec.volume_claims.when_deleted,
         paused: spec.paused,
         hibernated: spec.hibernated,
@@ -351,7 +351,8 @@ fn memory_plan(limit: u64, cache: CachePolicy, pod: &Pod) -> Result<MemoryPlan, 
         given?.value.as_deref()
     };
     let profile = sizing::Profile::named(variable("FLOWER_PROFILE"));
-    profile.split(limit, cache, Workload::of_variables(variable))
+    let load = Workload::of_variables(variable);
+    profile.split_for(limit, cache, load, files::are_enabled(pod))
 }
 
 fn check_storage(size: &Amount) -> Result<(), Refusal> {
@@ -462,6 +463,7 @@ fn is_reserved_variable(name: &str) -> bool {
     OPERATOR_ENV.contains(&name)
         || ["FLOWER_JOIN_CLUSTER", "FLOWER_TLS_DIR"].contains(&name)
         || name.starts_with("FLOWER_BACKUP_")
+        || name.starts_with("FLOWER_FILES_")
 }
 
 /// Parses a duration field to seconds. `bounds` are durations too.

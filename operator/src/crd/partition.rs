@@ -78,6 +78,9 @@ pub struct PartitionQuota {
     /// Stored bytes on one replica.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_bytes: Option<Amount>,
+    /// The sum of the sizes of its files.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub file_bytes: Option<Amount>,
     /// Calls per second on each node. Mutations count on the leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<i64>", range(min = 1, max = MAX_QUOTA))]

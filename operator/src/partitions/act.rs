@@ -52,6 +52,7 @@ impl<'a> Actor<'a> {
         let result = match action {
             Action::Create(group, quota) => self.create(tenant, group, quota).await,
             Action::SetQuota(quota) => self.set_quota(name, quota).await,
+            Action::SetFileQuota(bytes) => self.set_file_quota(name, bytes).await,
             Action::Move { from, to } => return self.relocate(tenant, from, to).await,
             Action::Delete => self.delete(tenant).await,
         };
@@ -105,10 +106,18 @@ impl<'a> Actor<'a> {
             );
             self.warn(Reason::PartitionRecreated, &note).await;
         }
-        if quota.is_unlimited() {
-            return Ok(());
+        if !quota.without_files().is_unlimited() {
+            self.set_quota(name, quota).await?;
         }
-        self.set_quota(name, quota).await
+        if quota.file_bytes.is_some() {
+            self.set_file_quota(name, quota.file_bytes).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_file_quota(self, name: &str, bytes: Option<u64>) -> Result<(), Error> {
+        let set = self.client.set_file_quota(name, bytes).await;
+        set.map(drop).map_err(failed("setting the file quota"))
     }
 
     async fn set_quota(self, name: &str, quota: Quota) -> Result<(), Error> {

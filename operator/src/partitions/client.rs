@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flower_api::{
     admin::{AdminApi, AdminError, Endpoint},
+    files::{self, SetFileQuota},
     ids::GroupId,
     partitions::{
         Create, Delete, Move, Placement, Quota, QuotaSet, SPACE_SETTING, SetQuota, TenantList,
@@ -119,6 +120,16 @@ impl Client {
 
     pub async fn set_quota(&self, name: &str, quota: Quota) -> Result<QuotaSet, AdminError> {
         self.post(path::QUOTA, SetQuota::new(name, quota)).await
+    }
+
+    pub async fn set_file_quota(
+        &self,
+        name: &str,
+        file_bytes: Option<u64>,
+    ) -> Result<QuotaSet, AdminError> {
+        let name = name.to_owned();
+        self.post(files::path::QUOTA, SetFileQuota { name, file_bytes })
+            .await
     }
 
     /// Starts a move. One that takes more than a few seconds continues after `partition-moving`.

@@ -24,6 +24,7 @@ use crate::{
 pub(super) enum Action {
     Create(Option<GroupId>, Quota),
     SetQuota(Quota),
+    SetFileQuota(Option<u64>),
     Move { from: GroupId, to: GroupId },
     Delete,
 }
@@ -207,7 +208,7 @@ impl<'a> Planner<'a> {
 
     fn adjust(&self, tenant: &Tenant, found: &Found, quota: Quota, listing: &Listing) -> Step {
         let from = found.group;
-        if found.quota != quota {
+        if found.quota.without_files() != quota.without_files() {
             if found.usage.is_some() {
                 return Step::Act(Action::SetQuota(quota));
             }
@@ -215,6 +216,9 @@ impl<'a> Planner<'a> {
                 "group {from} runs a version without quotas; upgrade the cluster's spec.image"
             );
             return Step::Report(Stalled(Reason::UpgradeRequired, message));
+        }
+        if found.quota.file_bytes != quota.file_bytes {
+            return Step::Act(Action::SetFileQuota(quota.file_bytes));
         }
         match tenant.spec.group {
             Some(_) if found.moving => Step::Report(Reconciling(

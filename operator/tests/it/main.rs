@@ -14,6 +14,7 @@ mod crd;
 mod damage;
 mod docs;
 mod expose;
+mod files;
 mod fuzz;
 mod golden;
 mod groups;

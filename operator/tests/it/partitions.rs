@@ -28,13 +28,15 @@ async fn with_acme() -> Fleet {
 #[tokio::test(start_paused = true)]
 async fn a_partition_follows_its_spec_and_outlives_its_object() {
     let fleet = Fleet::with_groups(2).await;
-    let quota = json!({ "storedBytes": "1.5Mi", "callsPerSecond": 200, "watches": 0 });
+    let quota =
+        json!({ "storedBytes": "1.5Mi", "fileBytes": "2Gi", "callsPerSecond": 200, "watches": 0 });
     let spec = json!({ "partitionName": "acme_eu", "group": 1, "quota": quota });
     fleet.declare("acme", spec);
     wait(3).await;
     let created = fleet.partition("acme_eu").expect("the partition");
     let quota = Quota {
         stored_bytes: Some(3 << 19),
+        file_bytes: Some(2 << 30),
         calls_per_second: Some(200),
         watches: Some(0),
     };

@@ -21,9 +21,22 @@ pub struct Quota {
     /// Open watches on each node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub watches: Option<u64>,
+    /// The limit on [`Usage::file_bytes`]. It has a request of its own,
+    /// [`SetFileQuota`](crate::files::SetFileQuota), so that older clients leave it alone.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_bytes: Option<u64>,
 }
 
 impl Quota {
+    /// The limits that [`SetQuota`] replaces.
+    #[must_use]
+    pub fn without_files(self) -> Self {
+        Self {
+            file_bytes: None,
+            ..self
+        }
+    }
+
     /// Whether it limits nothing.
     pub fn is_unlimited(&self) -> bool {
         *self == Self::default()
@@ -38,6 +51,7 @@ impl Quota {
             ("storedBytes", self.stored_bytes, 0),
             ("callsPerSecond", self.calls_per_second, 1),
             ("watches", self.watches, 0),
+            ("fileBytes", self.file_bytes, 0),
         ] {
             if let Some(value) = value.filter(|value| !(least..=MAX_QUOTA).contains(value)) {
                 return Err(format!(
@@ -83,6 +97,7 @@ impl SetQuota {
             stored_bytes: self.stored_bytes,
             calls_per_second: self.calls_per_second,
             watches: self.watches,
+            file_bytes: None,
         }
     }
 }
@@ -113,6 +128,9 @@ pub struct Usage {
     pub watches: u64,
     /// Bytes that restores have staged or keep for an undo. No quota counts them.
     pub undo_bytes: u64,
+    /// The sizes of its files; absent if it has none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_bytes: Option<u64>,
 }
 
 /// One row of the partition list, with the fields that [`PartitionInfo`] lacks.

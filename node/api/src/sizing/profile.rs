@@ -94,7 +94,34 @@ impl Profile {
         policy: CachePolicy,
         load: Workload,
     ) -> Result<MemoryPlan, CannotFit> {
-        let plan = super::split_around(&self.reserved(), limit, policy, load)?;
+        self.split_for(limit, policy, load, false)
+    }
+
+    /// Like [`Self::split`]. With `files`, the fixed part includes [`super::files_bytes`].
+    ///
+    /// # Errors
+    /// If the limit is too small.
+    pub fn split_for(
+        self,
+        limit: u64,
+        policy: CachePolicy,
+        load: Workload,
+        files: bool,
+    ) -> Result<MemoryPlan, CannotFit> {
+        let split = |limit| {
+            let mut reserved = self.reserved();
+            reserved.fixed += u64::from(files) * super::files_bytes(limit);
+            super::split_around(&reserved, limit, policy, load)
+        };
+        let plan = split(limit).map_err(|mut refusal| {
+            // The share of files grows with the limit.
+            while let Err(higher) = split(refusal.needed)
+                && higher.needed > refusal.needed
+            {
+                refusal.needed = higher.needed;
+            }
+            refusal
+        })?;
         let pages = (limit / SMALL_PAGE_CACHE_PART).max(super::PAGE_CACHE_MIN_BYTES);
         Ok(self.trimmed(plan, policy, pages))
     }
@@ -134,6 +161,24 @@ mod tests {
         assert_eq!(plan.planned_bytes() + plan.headroom_bytes, 250 * MIB);
         assert_eq!(split(256).unwrap().page_cache_bytes, 16 * MIB);
         assert!(split(200).is_err());
+    }
+
+    #[test]
+    fn files_fit_the_smallest_limits_and_a_refusal_names_a_sufficient_one() {
+        let (policy, load) = (CachePolicy::default(), Workload::default());
+        let split = |limit, load| Profile::Standard.split_for(limit, policy, load, true);
+        let without = Profile::Standard.split(250 * MIB, policy, load).unwrap();
+        let fixed_bytes = split(250 * MIB, load).unwrap().fixed_bytes;
+        assert_eq!(fixed_bytes, without.fixed_bytes + 6 * MIB);
+        let small = Workload::of_variables(|name| (name == "FLOWER_PROFILE").then_some("small"));
+        let plan = Profile::Small.split_for(128 * MIB, policy, small, true);
+        assert!(plan.is_ok());
+        let many = Workload {
+            workers: 30,
+            ..load
+        };
+        let needed = split(256 * MIB, many).unwrap_err().needed;
+        assert!(split(needed, many).is_ok());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use futures::future::{join_all, try_join_all};
 use tokio::process::{Child, Command};
 
 use super::{
-    Dev, NOT_HERE, check_ports, defaults, form,
+    Dev, NOT_HERE, check_ports, defaults, file_store, form,
     layout::{Layout, Node},
     reporter::Reporter,
 };
@@ -120,7 +120,8 @@ fn command(
     for variable in NOT_HERE {
         command.env_remove(variable);
     }
-    for (flag, value) in defaults(&Host::default(), app, port) {
+    let defaults = defaults(&Host::default(), app, port);
+    for (flag, value) in defaults.into_iter().chain([file_store(data)]) {
         let variable = format!("FLOWER_{}", flag.replace('-', "_").to_uppercase());
         if std::env::var_os(&variable).is_none_or(|given| given.is_empty()) {
             command.env(variable, value);

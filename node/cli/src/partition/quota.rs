@@ -4,6 +4,7 @@ use clap::Args;
 use flower_api::{
     PartitionId,
     admin::{AdminError, Endpoint},
+    files::{self, SetFileQuota},
     limits::parse_bytes,
     partitions::{
         PartitionState, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage, code, path,
@@ -32,6 +33,9 @@ pub(super) struct QuotaArgs {
     /// The limit on its open watches on each node, or `unlimited`.
     #[arg(long, value_name = "COUNT", value_parser = count)]
     watches: Option<Limit>,
+    /// The limit on the sizes of its files, such as 20Gi, or `unlimited`.
+    #[arg(long, value_name = "SIZE", value_parser = size)]
+    file_bytes: Option<Limit>,
     /// Remove the limits that are not given.
     #[arg(long)]
     clear: bool,
@@ -60,7 +64,12 @@ fn count(text: &str) -> Result<Limit, String> {
 impl QuotaArgs {
     /// The new quota, if the options ask for one.
     fn wanted(&self, current: Quota) -> Option<Quota> {
-        let given = [self.stored_bytes, self.calls_per_second, self.watches];
+        let given = [
+            self.stored_bytes,
+            self.calls_per_second,
+            self.watches,
+            self.file_bytes,
+        ];
         let keep = |given: Option<Limit>, old: Option<u64>| {
             given.map_or(old.filter(|_| !self.clear), |Limit(new)| new)
         };
@@ -68,6 +77,7 @@ impl QuotaArgs {
             stored_bytes: keep(self.stored_bytes, current.stored_bytes),
             calls_per_second: keep(self.calls_per_second, current.calls_per_second),
             watches: keep(self.watches, current.watches),
+            file_bytes: keep(self.file_bytes, current.file_bytes),
         })
     }
 }
@@ -98,10 +108,15 @@ pub(super) async fn quota(
     let wanted = args.wanted(outcome.quota);
     if let Some(quota) = wanted {
         let call = SetQuota::new(args.name.name(), quota);
-        let request = AdminRequest::with(at, path::QUOTA, Patience::Long, &call)?;
-        let response = showing("waiting for the cluster", client.exchange(at, request));
-        let set: QuotaSet = response.await?.decoded(at)?;
-        (outcome.quota, outcome.changed) = (quota, set.changed);
+        outcome.changed = set(client, at, path::QUOTA, &call).await?;
+        if quota.file_bytes != outcome.quota.file_bytes {
+            let call = SetFileQuota {
+                name: call.name,
+                file_bytes: quota.file_bytes,
+            };
+            outcome.changed |= set(client, at, files::path::QUOTA, &call).await?;
+        }
+        outcome.quota = quota;
     }
     if output == Output::Json {
         return print::json(&outcome);
@@ -113,13 +128,31 @@ pub(super) async fn quota(
         (_, false) => print::line(format_args!("Partition {name} already has this quota.")),
     }
     let labels = ["Stored bytes", "Calls per second", "Watches"];
+    let (used, limit) = (outcome.usage.file_bytes, outcome.quota.file_bytes);
+    let files = used.or(limit).map(|_| {
+        let used = print::bytes(used.unwrap_or(0));
+        ("File bytes", (used, limit.map(print::bytes)))
+    });
     let rows = labels
         .into_iter()
-        .zip(figures(outcome.usage, outcome.quota));
+        .zip(figures(outcome.usage, outcome.quota))
+        .chain(files);
     let rows = rows
         .map(|(label, (used, limit))| vec![label.into(), used, limit.unwrap_or(UNLIMITED.into())]);
     print::line(print::table(&["RESOURCE", "USED", "QUOTA"], rows.collect(), 3).trim_fmt());
     Ok(())
+}
+
+/// Returns whether the request has changed the quota.
+async fn set(
+    client: &AdminClient,
+    at: &Endpoint,
+    path: &'static str,
+    call: &impl Serialize,
+) -> Result<bool, AdminError> {
+    let request = AdminRequest::with(at, path, Patience::Long, call)?;
+    let response = showing("waiting for the cluster", client.exchange(at, request));
+    Ok(response.await?.decoded::<QuotaSet>(at)?.changed)
 }
 
 /// The row of the group that has all of the partition's data.

@@ -18,6 +18,7 @@ use crate::{
     data::{
         cell::CellId,
         codec,
+        files::{FileUsage, decode_quota},
         key::{Space, meta},
         range::{KeyRange, ROW_TAIL},
         record,
@@ -300,7 +301,32 @@ fn put_row(
         filler.row(index, id, None, Some(&row))?;
     }
     patch.put(Space::Data, key, record::value(line.version, &body));
+    if deployment.manifest.files.contains_key(table) {
+        count_file(view, &row, patch).map_err(FillError::Storage)??;
+    }
     Ok(())
+}
+
+/// Adds a file to the partition's totals. The inner error is a message for the user.
+fn count_file(
+    view: &dyn View,
+    row: &record::Row,
+    patch: &mut PatchBuilder,
+) -> Result<Result<(), String>, ViewError> {
+    let stored = match patch.get(Space::Meta, meta::FILE_USAGE) {
+        Some(written) => written.cloned(),
+        None => view.get(Space::Meta, meta::FILE_USAGE)?,
+    };
+    let usage = FileUsage::decode(stored)?.plus(row);
+    let quota = decode_quota(view.get(Space::Meta, meta::FILE_QUOTA)?)?;
+    if let Some(quota) = quota.filter(|quota| usage.bytes > *quota) {
+        return Ok(Err(format!(
+            "the files exceed the partition's quota of {quota} bytes; raise it and run the import again"
+        )));
+    }
+    let value = usage.encode().unwrap_or_default();
+    patch.put(Space::Meta, meta::FILE_USAGE, value);
+    Ok(Ok(()))
 }
 
 fn write_receipt(line: &ReceiptLine, patch: &mut PatchBuilder) -> Result<(), String> {

@@ -110,6 +110,10 @@ pub mod meta {
     pub const JOBS_HELD: &[u8] = b"jobs_held";
     /// Prefix of job counters, followed by the table, NUL and a shard number.
     pub const JOB_COUNTS: &[u8] = b"jobs\0";
+    /// The number and the bytes of a partition's files: two u64, big endian. Absent if it has none.
+    pub(crate) const FILE_USAGE: &[u8] = b"file_usage";
+    /// The limit on those bytes: u64, big endian.
+    pub(crate) const FILE_QUOTA: &[u8] = b"file_quota";
     /// Prefix of the next run of a cron schedule, followed by its name.
     pub const CRON: &[u8] = b"cron\0";
     /// Prefix of the JSON record of expired rows that could not be deleted, followed by the table.

@@ -290,6 +290,12 @@ fn derived(old: &Manifest, new: &Manifest, out: &mut Vec<Change>) {
 }
 
 fn code(old: &Manifest, new: &Manifest, out: &mut Vec<Change>) {
+    for (name, kind) in &new.files {
+        if old.files.get(name).is_some_and(|before| before != kind) {
+            let what = format!("changes the limits or the rules of files {name}");
+            out.push(Change::Code(what));
+        }
+    }
     for (name, function) in &new.functions {
         match old.functions.get(name) {
             None => out.push(Change::Code(format!("adds function {name}"))),

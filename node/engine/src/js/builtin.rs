@@ -1,9 +1,10 @@
 //! Declarations of the functions that every application has, for the console, the table commands
-//! and the runner of scheduled actions. They require the admin token. Their handlers are in `builtin.js`.
+//! and the runner of scheduled actions, and those for files. They require the admin token. Their
+//! handlers are in `builtin.js` and `files.js`.
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use flower_api::manifest::Function;
+use flower_api::manifest::{Function, Manifest};
 use serde_json::json;
 
 static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
@@ -23,6 +24,10 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
     ]));
     let declarations = json!({
         "__actions.job": { "kind": "mutation", "internal": true },
+        "__files.check": { "kind": "query", "internal": true },
+        "__files.insert": { "kind": "mutation", "internal": true },
+        "__files.open": { "kind": "query", "internal": true },
+        "__files.relocate": { "kind": "mutation", "internal": true },
         "__tables.page": {
             "kind": "query",
             "internal": true,
@@ -49,6 +54,7 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
 });
 
 /// The built-in function of this name. Applications cannot use names that start with `__`.
-pub(super) fn find(name: &str) -> Option<&'static Function> {
-    name.starts_with("__").then(|| FUNCTIONS.get(name))?
+pub(super) fn find(manifest: &Manifest, name: &str) -> Option<&'static Function> {
+    let function = name.starts_with("__").then(|| FUNCTIONS.get(name))?;
+    function.filter(|_| !(name.starts_with("__files.") && manifest.files.is_empty()))
 }

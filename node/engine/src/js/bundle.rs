@@ -1,12 +1,14 @@
 //! Builds a validated [`Manifest`] from the SDK's description of a bundle.
 
 mod actions;
+mod files;
 mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flower_api::{
     actions::{Action, Variable},
+    files::FileKind,
     jobs::{Declaration, MAX_DECLARATIONS},
     limits,
     manifest::{Derived, FieldType, Function, Index, Manifest, Materialize, Table},
@@ -35,6 +37,7 @@ struct Described {
     actions: Vec<(String, Action, actions::Retries)>,
     variables: Vec<(String, Variable)>,
     migrations: Vec<Migration>,
+    files: Vec<(String, FileKind)>,
     problems: Vec<String>,
     /// Arguments and options in declarations that have no effect.
     ignored: Vec<String>,
@@ -77,10 +80,11 @@ pub(super) fn manifest(described: &str, origin: Origin) -> Result<Manifest, Bund
     check(&manifest, &mut problems);
     rules::check_migrations(&manifest, &mut problems);
     rules::add_indexes(&mut manifest);
+    files::add(&mut manifest, described.files);
     add_jobs(&mut manifest, described.jobs, &mut problems);
     actions::add(&mut manifest, described.actions, &mut problems);
     actions::add_variables(&mut manifest, described.variables, &mut problems);
-    if manifest.functions.is_empty() && manifest.actions.is_empty() {
+    if manifest.functions.is_empty() && manifest.actions.is_empty() && manifest.files.is_empty() {
         let advice = "add `export const name = query({…}, (db, args) => …)`";
         problems.insert(0, format!("the bundle exports no functions; {advice}"));
     }

@@ -42,7 +42,7 @@ fn kind_name(kind: FunctionKind) -> &'static str {
 
 /// The declaration of a built-in or application function.
 pub(super) fn declaration<'a>(manifest: &'a Manifest, name: &str) -> Option<&'a Function> {
-    builtin::find(name).or_else(|| manifest.functions.get(name))
+    builtin::find(manifest, name).or_else(|| manifest.functions.get(name))
 }
 
 /// The function to call, which must be of the given kind.

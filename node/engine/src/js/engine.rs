@@ -32,12 +32,14 @@ const RANGES: &str = include_str!("ranges.js");
 const RUNTIME: &str = include_str!("runtime.js");
 const SDK: &str = include_str!("../../../sdk/index.js");
 const SEARCH: &str = include_str!("search.js");
+const FILES: &str = include_str!("files.js");
 /// The modules that the SDK imports, by resolved name.
-const SDK_PARTS: [(&str, &str); 3] = [
+const SDK_PARTS: [(&str, &str); 4] = [
     (
         "@flower/actions.js",
         include_str!("../../../sdk/actions.js"),
     ),
+    ("@flower/files.js", include_str!("../../../sdk/files.js")),
     ("@flower/jobs.js", include_str!("../../../sdk/jobs.js")),
     ("@flower/schema.js", include_str!("../../../sdk/schema.js")),
 ];
@@ -239,7 +241,10 @@ impl Engine {
         let derived = text(serde_json::to_string(&derived))?;
         self.ask("load", |function, namespace, sdk| {
             let searches = searches.then(|| script(function.ctx(), "search.js", SEARCH));
-            function.call::<_, ()>((namespace, sdk, tables, derived, searches.transpose()?))
+            let has_files = !manifest.files.is_empty();
+            let files = has_files.then(|| script(function.ctx(), "files.js", FILES));
+            let (searches, files) = (searches.transpose()?, files.transpose()?);
+            function.call::<_, ()>((namespace, sdk, tables, derived, searches, files))
         })
     }
 

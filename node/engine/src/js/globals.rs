@@ -75,6 +75,7 @@ const SCRIPTS: &[(u16, &str, &str)] = &[
         "passwords.js",
         include_str!("globals/passwords.js"),
     ),
+    (ACTIONS, "files.js", include_str!("globals/files.js")),
 ];
 
 /// The groups that a word of the bundle requires.

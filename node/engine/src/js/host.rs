@@ -132,6 +132,13 @@ pub(super) fn functions<'js>(
         Ok((!is_known).then_some(CallerValue(caller)))
     });
     acts!(host, ctx, slot, "deny", |db, name: String| db.deny(&name));
+    acts!(
+        host,
+        ctx,
+        slot,
+        "admitFile",
+        |db, table: String, row: String| { db.admit_file(&table, &row) }
+    );
     // Cached, because thousands of cells can fail at the same call site. It needs no transaction,
     // since an action has none.
     let (messages, meter) = (RefCell::new(BTreeMap::new()), Rc::clone(meter));

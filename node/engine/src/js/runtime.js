@@ -319,12 +319,20 @@
     return handler(db, args);
   };
 
+  // See files.js. Its functions apply the rules of the user on whose behalf the node calls them.
+  let files;
+  function actAs(who) {
+    knownCaller = deepFreeze(who);
+    return databases.query;
+  }
+
   const now = { get: () => stamp.now(), enumerable: true };
   function database(tables, derived, kind) {
     const write = kind === "mutation";
     const db = Object.create(null, { now });
     for (const name of keysOf(tables)) {
       const methods = write ? writers(name) : noWriters(name, READERS[kind]);
+      if (write) files?.restrict(name, methods);
       db[name] = freeze({ ...readers(name, tables[name]), ...methods });
     }
     for (const name of keysOf(derived)) db[name] = valueReaders(name, derived[name]);
@@ -433,6 +441,7 @@
         actions: actions(namespace).map(([name, { spec, retries }]) => [name, spec, retries]),
         variables: variables.map(({ name, spec }) => [name, spec]),
         migrations: migrations.map(({ name, table }) => ({ name, table })),
+        files: sdk.declared().files.map(({ name, spec }) => [name, spec]),
         derived: values.map(({ name, spec }) => [name, spec]),
         functions: found,
         jobs: jobs.map(({ name, spec, payload }) => [name, spec, payload]),
@@ -454,7 +463,7 @@
     },
     // Keeps the handlers and builds the database for these tables (names to indexes, each true if it is a text index) and
     // derived values (names to the name of their index, or an empty text).
-    load(namespace, sdk, tablesText, derivedText, searches) {
+    load(namespace, sdk, tablesText, derivedText, searches, fileTables) {
       makeFault = sdk.fault;
       for (const value of sdk.declared().values) values.set(value.name, value);
       for (const [name, { handler, allow }] of functions(namespace)) {
@@ -465,6 +474,8 @@
       const derived = parse(derivedText);
       Object.assign(handlers, builtins(keysOf(tables), makeFault, sdk.declared().migrations));
       searchMethods = searches?.({ host, fromText, encode, checkPageOptions, cursorText, wholeNumber });
+      files = fileTables?.({ host, declared: sdk.declared().files, encode, fromText, actAs });
+      Object.assign(handlers, files?.handlers);
       if (stamp.actions.load) {
         for (const [name, made] of [...functions(namespace), ...actions(namespace)]) names.set(made, name);
         stamp.actions.load({ declared: new Map(actions(namespace)), nameOf, encode, thrown, deepFreeze, fault: makeFault });

@@ -80,6 +80,8 @@ pub enum Command {
     Recreate(Partition, restore::Recreation),
     /// Group 0: keep the restores of deleted partitions for a group that is being removed.
     InheritHistories(Vec<(Partition, restore::History)>),
+    /// Replace the limit on the bytes of a partition's files.
+    SetFileQuota(Partition, Option<u64>),
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -167,7 +169,7 @@ impl Command {
             Self::Restore(.., restore::Change::Stage(_, batch)) => {
                 batch.feature_level().max(FeatureLevel::TENANTS)
             }
-            Self::EnableWorkflows => FeatureLevel::WORKFLOWS,
+            Self::EnableWorkflows | Self::SetFileQuota(..) => FeatureLevel::WORKFLOWS,
             Self::SetQuota(..)
             | Self::EnableTenantOperations
             | Self::Restore(..)
@@ -295,6 +297,7 @@ pub fn execute(
     check_named(command)?;
     match command {
         Command::SetQuota(partition, record) => step.set_quota(partition, *record)?,
+        Command::SetFileQuota(partition, bytes) => step.set_file_quota(partition, *bytes)?,
         Command::EnableTenantOperations | Command::EnableWorkflows => {}
         Command::Restore(partition, id, change) => step.restore(partition, id, change)?,
         Command::StartCanary(partition, bundle) => step.start_canary(partition, bundle)?,
@@ -350,7 +353,9 @@ fn check_named(command: &Command) -> Result<(), CallError> {
             partition,
             "partition '_' cannot be created, deleted or moved",
         ),
-        Command::SetQuota(partition, _) => (partition, "partition '_' cannot have a quota"),
+        Command::SetQuota(partition, _) | Command::SetFileQuota(partition, _) => {
+            (partition, "partition '_' cannot have a quota")
+        }
         Command::Restore(partition, ..) | Command::StartCanary(partition, _) => (
             partition,
             "this works only with a named partition, not with '_'",

@@ -10,7 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::{catalog, command::Step, owner_of};
 use crate::{
     CallError, Patch, Space, View, ViewError, Write,
-    data::{jobs::is_hidden, key::join, partition::Partition},
+    data::{
+        files::decode_quota,
+        jobs::is_hidden,
+        key::{join, meta},
+        partition::Partition,
+    },
 };
 
 /// The key of the quota in a partition's metadata.
@@ -20,7 +25,7 @@ pub(super) const KEY: &[u8] = b"quota";
 /// every deletion adds one and a tenant cannot remove them.
 pub const COUNTED: [Space; 4] = [Space::Data, Space::Index, Space::Readers, Space::Cells];
 
-/// A [`Quota`] in a form that postcard can encode.
+/// A [`Quota`] in a form that postcard can encode. The limit on files has its own record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record([Option<u64>; 3]);
 
@@ -36,6 +41,7 @@ impl From<Record> for Quota {
             stored_bytes,
             calls_per_second,
             watches,
+            file_bytes: None,
         }
     }
 }
@@ -48,9 +54,12 @@ pub fn of(group: &dyn View, name: &str) -> Result<Quota, ViewError> {
     if name == PartitionId::ROOT {
         return Ok(Quota::default());
     }
-    let key = join([b"/", name.as_bytes(), b"\0", KEY]);
-    let record: Option<Record> = catalog::read(group, &key)?;
-    Ok(record.map(Quota::from).unwrap_or_default())
+    let key = |key: &[u8]| join([b"/", name.as_bytes(), b"\0", key]);
+    let record: Option<Record> = catalog::read(group, &key(KEY))?;
+    Ok(Quota {
+        file_bytes: decode_quota(group.get(Space::Meta, &key(meta::FILE_QUOTA))?)?,
+        ..record.map(Quota::from).unwrap_or_default()
+    })
 }
 
 impl Step<'_> {
@@ -59,12 +68,28 @@ impl Step<'_> {
             return Err(CallError::Refused(*problem));
         }
         let (quota, key) = (Quota::from(record), partition.prefixed(Space::Meta, KEY));
-        if quota == of(self.view, partition.name())? {
+        if quota == of(self.view, partition.name())?.without_files() {
             return Ok(());
         }
         match quota.is_unlimited() {
             true => self.patch.delete(Space::Meta, key),
             false => self.patch.put(Space::Meta, key, catalog::encode(&record)),
+        }
+        Ok(())
+    }
+
+    pub fn set_file_quota(
+        &mut self,
+        partition: &Partition,
+        bytes: Option<u64>,
+    ) -> Result<(), CallError> {
+        if let Some(problem) = partition.refusal(self.view)? {
+            return Err(CallError::Refused(*problem));
+        }
+        let key = partition.prefixed(Space::Meta, meta::FILE_QUOTA);
+        match bytes.map(u64::to_be_bytes) {
+            Some(value) => self.patch.put(Space::Meta, key, value.to_vec()),
+            None => self.patch.delete(Space::Meta, key),
         }
         Ok(())
     }

@@ -134,6 +134,7 @@ impl Records {
             .filter_map(|Write { space, key, value }| {
                 let value = value.as_ref()?;
                 Some(match space {
+                    Space::Meta if key == meta::FILE_QUOTA => FeatureLevel::WORKFLOWS,
                     Space::Meta if keys.contains(&&key[..]) || key.starts_with(meta::MIGRATION) => {
                         FeatureLevel::TENANTS
                     }

@@ -531,7 +531,8 @@ impl Transaction {
     ) -> Result<Option<(u64, f64)>> {
         let deployment = Arc::clone(&self.deployment);
         let is_plain = cursor.skip == 0 && cursor.merge.is_none();
-        let Some(table) = (deployment.manifest.tables.get(wanted.table)).filter(|_| is_plain) else {
+        let Some(table) = (deployment.manifest.tables.get(wanted.table)).filter(|_| is_plain)
+        else {
             return Ok(None);
         };
         let position = |index: &StoredIndex| match field {
@@ -577,10 +578,14 @@ impl Transaction {
             return Ok(count);
         }
         let mut count = 0;
-        self.walk(&mut cursor, wanted.limit.unwrap_or(u64::MAX), &mut |_, _| {
-            count += 1;
-            true
-        })?;
+        self.walk(
+            &mut cursor,
+            wanted.limit.unwrap_or(u64::MAX),
+            &mut |_, _| {
+                count += 1;
+                true
+            },
+        )?;
         Ok(count)
     }
 

@@ -131,7 +131,11 @@ impl<'a> Query<'a> {
         let tokenizer = index.tokenizer().unwrap_or(Tokenizer::V1);
         let words =
             (request.text.len() <= MAX_TEXT_BYTES).then(|| text::words(tokenizer, request.text));
-        let most = if request.any { MAX_ANY_WORDS } else { MAX_WORDS };
+        let most = if request.any {
+            MAX_ANY_WORDS
+        } else {
+            MAX_WORDS
+        };
         let Some(words) = words.filter(|words| words.len() <= most) else {
             let why = format!("a search has at most {most} words and {MAX_TEXT_BYTES} bytes");
             return Err(CallError::Refused(problem::invalid_args(why)).into());

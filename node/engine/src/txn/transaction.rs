@@ -420,6 +420,9 @@ impl Transaction {
         }
         self.update_backfill(table, id, old.as_ref(), new.as_ref())?;
         self.write_indexes(&changes, totals)?;
+        if deployment.manifest.files.contains_key(table) {
+            self.count_file(old.as_ref(), new.as_ref())?;
+        }
         self.put(Space::Data, record::row_key(table, id), stored)
     }
 

@@ -87,10 +87,11 @@ impl Scope<'_> {
             format!("range({})", self.wanted(rng, table, &on, equal))
         };
         let desc = if rng.chance(35) { ".desc()" } else { "" };
-        let [skip, take] = [("skip", 15), ("take", 30)].map(|(method, percent)| match rng.chance(percent) {
-            true => format!(".{method}({})", rng.between(1, 4)),
-            false => String::new(),
-        });
+        let [skip, take] =
+            [("skip", 15), ("take", 30)].map(|(method, percent)| match rng.chance(percent) {
+                true => format!(".{method}({})", rng.between(1, 4)),
+                false => String::new(),
+            });
         format!("db.t{table}.i{index}.{call}{desc}{skip}{take}")
     }
 

@@ -136,6 +136,7 @@ impl Pending {
             Request::CreatePartition { .. } => Some("createPartition".to_owned()),
             Request::Query(call) => Some(format!("query {}", call.name)),
             Request::Fetch(_) => Some("a fetch".to_owned()),
+            Request::File(_) => Some("a file".to_owned()),
             Request::Crypto(_) => Some("a crypto operation".to_owned()),
             Request::Password(_) => Some("a password hash".to_owned()),
             Request::Authenticate { .. } => Some("authenticate".to_owned()),
@@ -150,7 +151,8 @@ impl Pending {
             Request::Mutation(_) | Request::CreatePartition { .. } | Request::SaveStep { .. } => {
                 RequestKind::Write
             }
-            Request::Fetch(_) => RequestKind::Fetch,
+            Request::File(ref file) if file.is_independent_write() => RequestKind::Write,
+            Request::Fetch(_) | Request::File(_) => RequestKind::Fetch,
             _ => RequestKind::Other,
         };
         let (context, (abort, registration)) = (self.context.clone(), AbortHandle::new_pair());

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use flower_api::{
     access::forbidden,
     actions::Action,
+    files::SetFileQuota,
     logs::Line,
     partitions::{Create, Quota, SetQuota},
     wire::{Problem, code},
@@ -45,6 +46,7 @@ pub(super) enum Request {
     Query(calls::Call),
     Mutation(calls::Call),
     Fetch(fetch::Request),
+    File(super::files::Request),
     Crypto(crypto::Operation),
     Password(super::passwords::Operation),
     CreatePartition {
@@ -228,6 +230,7 @@ impl Context {
                 let _turn = self.fetches.acquire().await;
                 return Ok(fetch::fetch(&self, request).await);
             }
+            Request::File(request) => super::files::perform(&self, request).await,
             Request::Crypto(operation) => {
                 let work = move |_: &mut Isolates, _, _: &Deadline| operation.run();
                 return Ok(match on_thread(&self, Placement::Anywhere, work).await {
@@ -283,10 +286,14 @@ impl Context {
             for_import: false,
         };
         let created = placements.create(create, deadline).await?.changed;
-        if created && !quota.is_unlimited() {
+        if created && !quota.without_files().is_unlimited() {
             placements
                 .set_quota(SetQuota::new(&name, quota), deadline)
                 .await?;
+        }
+        if created && let file_bytes @ Some(_) = quota.file_bytes {
+            let call = SetFileQuota { name, file_bytes };
+            placements.set_file_quota(call, deadline).await?;
         }
         Ok(created)
     }

@@ -77,7 +77,7 @@ fn set<B>(builder: B, with: fn(B, String) -> B, value: Option<String>) -> B {
     value.into_iter().fold(builder, with)
 }
 
-pub(super) fn s3(store: &Store, bucket: &str) -> Result<AmazonS3Builder> {
+pub(crate) fn s3(store: &Store, bucket: &str) -> Result<AmazonS3Builder> {
     use AmazonS3Builder as B;
     let mut b = store
         .workload_identity
@@ -104,7 +104,7 @@ pub(super) fn s3(store: &Store, bucket: &str) -> Result<AmazonS3Builder> {
     Ok(b.with_client_options(options(store)?).with_retry(retry()))
 }
 
-pub(super) fn gcs(store: &Store) -> Result<GoogleCloudStorageBuilder> {
+pub(crate) fn gcs(store: &Store) -> Result<GoogleCloudStorageBuilder> {
     use GoogleCloudStorageBuilder as B;
     let mut b = store
         .workload_identity
@@ -116,7 +116,7 @@ pub(super) fn gcs(store: &Store) -> Result<GoogleCloudStorageBuilder> {
     Ok(b.with_client_options(options(store)?).with_retry(retry()))
 }
 
-pub(super) fn azure(store: &Store) -> Result<MicrosoftAzureBuilder> {
+pub(crate) fn azure(store: &Store) -> Result<MicrosoftAzureBuilder> {
     use MicrosoftAzureBuilder as B;
     let mut b = store
         .workload_identity

@@ -42,6 +42,7 @@ pub struct Policy {
     auto_workers: bool,
     memory_limit_bytes: Option<u64>,
     watches: Option<WatchPolicy>,
+    files: bool,
 }
 
 /// The bounds of a watch limit that follows the memory plan.
@@ -74,7 +75,18 @@ impl Policy {
             auto_workers: config.auto_workers,
             memory_limit_bytes: config.memory_limit_bytes,
             watches: None,
+            files: false,
         }
+    }
+
+    /// Says whether the plan has a share for files.
+    #[must_use]
+    pub fn with_files(self, files: bool) -> Self {
+        Self { files, ..self }
+    }
+
+    fn split(&self, limit: u64, load: Workload) -> Result<MemoryPlan, sizing::CannotFit> {
+        self.profile.split_for(limit, self.cache, load, self.files)
     }
 
     /// Lets the watch limit follow the memory plan, unless it is set. `spare_files` is the number
@@ -143,7 +155,7 @@ impl Policy {
             .min(affordable as u32);
         let mut loads = (least..=most).rev().map(with);
         loads
-            .find(|load| self.profile.split(limit, self.cache, *load).is_ok())
+            .find(|load| self.split(limit, *load).is_ok())
             .unwrap_or(with(least))
     }
 
@@ -151,10 +163,7 @@ impl Policy {
         if let Some(plan) = self.profile.resplit(running, limit, self.cache, self.load) {
             return Resize::InPlace(plan);
         }
-        match self
-            .profile
-            .split(limit, self.cache, self.workload(limit, cpus))
-        {
+        match self.split(limit, self.workload(limit, cpus)) {
             Ok(_) => Resize::Restart,
             Err(why) => Resize::TooSmall(why.to_string()),
         }
@@ -315,6 +324,7 @@ mod tests {
             auto_workers: true,
             memory_limit_bytes: None,
             watches: None,
+            files: false,
         }
     }
 

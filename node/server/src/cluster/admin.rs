@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use flower_api::{
     GroupId, PartitionId, Revision,
+    files::SetFileQuota,
     partitions::{
         Create, Delete, Move, Placement, Quota, QuotaSet, RestoreReport, SetQuota, TenantInfo,
         TenantList, check_restore_id, code,
@@ -36,6 +37,26 @@ const POLL: Duration = Duration::from_millis(50);
 pub(crate) struct Placements<'a> {
     pub(super) group: &'a Group,
     pub(super) cluster: &'a Coordinator,
+}
+
+/// The part of a quota that one request replaces.
+#[derive(Clone, Copy)]
+enum Limits {
+    Files(Option<u64>),
+    Others(Quota),
+}
+
+impl Limits {
+    fn replace(self, old: Quota) -> Quota {
+        let (file_bytes, others) = match self {
+            Self::Files(bytes) => (bytes, old),
+            Self::Others(quota) => (old.file_bytes, quota),
+        };
+        Quota {
+            file_bytes,
+            ..others
+        }
+    }
 }
 
 impl Placements<'_> {
@@ -280,24 +301,41 @@ impl Placements<'_> {
             .await
     }
 
-    /// Waits out the pause of a move.
     pub(crate) async fn set_quota(&self, call: SetQuota, deadline: Mono) -> Result<QuotaSet> {
-        let (partition, quota) = (Partition::new(&call.name).map_err(malformed)?, call.quota());
+        let limits = Limits::Others(call.quota());
+        self.set_limits(call.name, limits, deadline).await
+    }
+
+    pub(crate) async fn set_file_quota(
+        &self,
+        call: SetFileQuota,
+        deadline: Mono,
+    ) -> Result<QuotaSet> {
+        let limits = Limits::Files(call.file_bytes);
+        self.set_limits(call.name, limits, deadline).await
+    }
+
+    /// Waits out the pause of a move.
+    async fn set_limits(&self, name: String, limits: Limits, deadline: Mono) -> Result<QuotaSet> {
+        let partition = Partition::new(&name).map_err(malformed)?;
         if partition.is_root() {
             return Err(malformed(
                 "the default partition '_' cannot have a quota; use a named partition",
             ));
         }
-        quota.check().map_err(malformed)?;
+        limits
+            .replace(Quota::default())
+            .check()
+            .map_err(malformed)?;
         let until = deadline.min(self.group.now() + MOVE_WAIT);
         loop {
-            match self.replace_quota(&partition, quota, deadline).await {
+            match self.replace_quota(&partition, limits, deadline).await {
                 Err(problem) if problem.code == code::MOVING && self.group.now() + POLL < until => {
                     self.group.env.sleep(POLL).await;
                 }
                 changed => {
                     return Ok(QuotaSet {
-                        name: PartitionId(call.name),
+                        name: PartitionId(name),
                         changed: changed?,
                     });
                 }
@@ -309,7 +347,7 @@ impl Placements<'_> {
     async fn replace_quota(
         &self,
         partition: &Partition,
-        quota: Quota,
+        limits: Limits,
         deadline: Mono,
     ) -> Result<bool> {
         let inspect = Request::Inspect(partition.clone());
@@ -319,10 +357,16 @@ impl Placements<'_> {
             return Err(partition.moving());
         }
         let mut responses = survey.responses.iter();
-        if responses.any(|(from, found)| *from == group && found.quota == quota) {
+        let found = responses.find(|(from, _)| *from == group);
+        let old = found.map(|(_, found)| found.quota).unwrap_or_default();
+        let quota = limits.replace(old);
+        if quota == old {
             return Ok(false);
         }
-        let command = Command::SetQuota(partition.clone(), quota.into());
+        let command = match limits {
+            Limits::Files(bytes) => Command::SetFileQuota(partition.clone(), bytes),
+            Limits::Others(quota) => Command::SetQuota(partition.clone(), quota.into()),
+        };
         self.cluster.run_in(group, command, deadline).await?;
         info!(%partition, ?quota, "quota set");
         Ok(true)

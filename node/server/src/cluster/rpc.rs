@@ -94,6 +94,10 @@ pub(super) enum Request {
     OwnVolume,
     /// A page of the restores of deleted partitions, after this name.
     Histories(String),
+    /// A page of a partition's files, after this position.
+    Files(Partition, Vec<u8>),
+    /// Those of these objects that no row of the partition refers to.
+    UnusedFiles(Partition, Vec<String>),
 }
 
 impl Request {
@@ -107,6 +111,8 @@ impl Request {
             | Self::Validate(_)
             | Self::SurveyMigrations(_)
             | Self::Admit(_)
+            | Self::Files(..)
+            | Self::UnusedFiles(..)
             | Self::Ties => true,
             Self::Status
             | Self::Tenancies(_)
@@ -359,6 +365,12 @@ impl Coordinator {
                 Some(response) => response?,
                 None => json!(self.admit(claim).await?),
             },
+            Request::Files(partition, after) => {
+                json!(self.own_file_page(&*fresh().await?, partition, after)?)
+            }
+            Request::UnusedFiles(partition, objects) => {
+                json!(self.own_unused_files(&*fresh().await?, partition, objects)?)
+            }
             Request::OwnVolume => json!(self.own_volume().await),
             Request::Histories(after) => {
                 let page = restore::History::page(&*fresh().await?, after, HISTORY_PAGE);

@@ -134,6 +134,7 @@ fn describe(
     let quota = quota::of(view, partition.name())?;
     let usage = Usage {
         stored_bytes: view.bytes_of(&partition, &[])?,
+        file_bytes: flower_engine::admin::files::stored_bytes(&partition.within(view))?,
         undo_bytes: match partition.is_root() {
             true => 0,
             false => restore::Record::of(view, &partition)?.spare_bytes(),

@@ -9,7 +9,7 @@ use flower_api::{
 };
 use reqwest::Url;
 
-use super::{Given, traces::TraceOptions, value::Reader};
+use super::{FileSettings, Given, files, traces::TraceOptions, value::Reader};
 
 /// The options of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -19,6 +19,7 @@ pub struct Options {
     pub write: WriteOptions,
     /// Those of actions and traces.
     pub app: AppOptions,
+    pub(crate) files: Option<FileSettings>,
 }
 
 impl Options {
@@ -27,7 +28,13 @@ impl Options {
         Self {
             write: WriteOptions::of(given),
             app: AppOptions::read(&mut Reader::new(given)),
+            files: files::read(&mut Reader::new(given)),
         }
+    }
+
+    /// Whether the node has a file store.
+    pub fn has_files(&self) -> bool {
+        self.files.is_some()
     }
 }
 

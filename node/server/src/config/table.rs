@@ -164,6 +164,44 @@ pub const SETTINGS: &[Setting] = &[
         "How often new log entries are archived",
     ),
     setting(
+        "files-url",
+        "URL",
+        "",
+        "Enables files, and stores their bytes at s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
+         az://CONTAINER/PREFIX or file:///PATH. `flower dev` uses a folder of its data directory",
+    ),
+    setting(
+        "files-endpoint",
+        "URL",
+        "",
+        "Endpoint of the file store, if it is not the provider's public one",
+    ),
+    setting(
+        "files-region",
+        "NAME",
+        "",
+        "S3 region of the file store; defaults to us-east-1",
+    ),
+    setting(
+        "files-credentials-dir",
+        "DIR",
+        "",
+        "Directory with one file per credential for the file store, such as AWS_ACCESS_KEY_ID",
+    ),
+    setting(
+        "files-workload-identity",
+        "false|true",
+        "false",
+        "Allow credentials for the file store from the environment and the cloud's metadata service",
+    ),
+    setting(
+        "files-grace-ms",
+        "MILLISECONDS",
+        "86400000",
+        "How long the bytes of a deleted file outlast the last backup that has it. Use at least \
+         an hour, except in tests",
+    ),
+    setting(
         "profile",
         "standard|small",
         "standard",

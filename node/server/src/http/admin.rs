@@ -19,7 +19,7 @@ use axum::{
 };
 use flower_api::{
     admin::{Deploy, Done, path},
-    backup,
+    backup, files,
     migrations::{DRY_RUN_PATH, GAPS_PATH, STATUS_PATH},
     partitions::path::{GROUPS, SHRINK, START_CANARIES, scoped},
     report::Report,
@@ -78,6 +78,7 @@ pub(super) fn router(front: Front) -> Router {
         .route(path::SCRUB, post(capacity::scrub))
         .route(path::TUNE, post(capacity::tune))
         .route(path::LOWER_MEMORY, post(capacity::lower_memory))
+        .route(files::path::QUOTA, post(super::files::set_quota))
         .route(path::FORK, post(fork::fork))
         .route(path::PREPARE_STOP, post(prepare_stop))
         .merge(super::backup::routes())
@@ -94,6 +95,7 @@ fn routed(front: &Front) -> Router<Front> {
     let mut router = super::staging::routes()
         .route(path::DEPLOY, post(deploy))
         .route(GROUPS, post(partitions::set_groups))
+        .route(files::path::MAINTAIN, post(super::files::maintain))
         .route(SHRINK, post(partitions::shrink))
         .route(START_CANARIES, post(partitions::start_canaries))
         .route(backup::path::ACCEPT_LOSS, post(partitions::accept_loss));

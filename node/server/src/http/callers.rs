@@ -117,7 +117,8 @@ impl Identity {
         }
     }
 
-    fn quota(&self) -> Option<&str> {
+    /// The name under which an end user or an anonymous address is limited.
+    pub fn quota(&self) -> Option<&str> {
         match self.0.as_deref()? {
             (Role::Admin | Role::AsUser(_) | Role::Action(_), _) => None,
             (Role::Anonymous, credentials) => Some(&credentials.source),

@@ -140,6 +140,7 @@ pub(super) fn routes(front: Front) -> Router {
         .route("/v1/p/{partition}/receipts/{key}", get(mutation::receipt))
         .route("/v1/p/{partition}/watch", post(watch::open))
         .route("/v1/p/{partition}/watch/{id}", patch(watch::change))
+        .merge(super::files::routes())
         .fallback(nothing)
         .method_not_allowed_fallback(wrong_method)
         .with_state(front)

@@ -8,10 +8,11 @@ use crate::config::CorsOrigins;
 
 const METHODS: &str = "GET, POST, PATCH";
 const HEADERS: &str = "authorization, content-type, idempotency-key, if-none-match, \
-                       last-event-id, flower-read, flower-request-id, traceparent, tracestate";
+                       if-range, range, last-event-id, flower-read, \
+                       flower-request-id, traceparent, tracestate";
 const EXPOSED: &str = "etag, retry-after, idempotency-key, flower-revision, flower-group, flower-deployment, \
                        flower-read-served, flower-request-id, flower-replayed, flower-result, \
-                       flower-receipt-expires";
+                       flower-receipt-expires, accept-ranges, content-disposition, content-range";
 /// How long a browser may cache a preflight response, in seconds.
 const MAX_AGE: &str = "600";
 

@@ -384,6 +384,26 @@ pub const METRICS: &[Metric] = &[
         &[],
         "Mutations that were not applied because an action repeated them with different arguments.",
     ),
+    counter(
+        "flower_file_bytes_total",
+        &["direction"],
+        "Bytes of files that were uploaded or downloaded through this node.",
+    ),
+    counter(
+        "flower_file_store_errors_total",
+        &[],
+        "Requests to the file store that failed.",
+    ),
+    counter(
+        "flower_file_sweep_failures_total",
+        &[],
+        "Scheduled sweeps of the file store that did not finish their work.",
+    ),
+    counter(
+        "flower_files_missing_total",
+        &[],
+        "Times that a download, a sweep or a check found a file's bytes missing or changed.",
+    ),
     gauge("flower_workers", &[], "Number of JavaScript workers."),
     counter(
         "flower_cache_sheds_total",

@@ -9,6 +9,7 @@ use crate::{
     backup::Backups,
     capacity::Monitor,
     cluster::{Coordinator, Deployer},
+    files::Files,
     group::Group,
     host::footprint::Meter,
     partition::read::watch::Watches,
@@ -22,6 +23,8 @@ pub(crate) struct Components {
     pub deployer: Deployer,
     pub capacity: Arc<Monitor>,
     pub backups: Arc<Backups>,
+    /// Present if the node has a file store.
+    pub files: Option<Arc<Files>>,
     pub watches: Watches,
     pub status: Status,
 }
@@ -60,6 +63,7 @@ impl Components {
         };
         Self {
             deployer: Deployer::new(&cluster),
+            files: Files::new(&cluster, &backups, plan),
             group,
             cluster,
             capacity,

@@ -117,7 +117,8 @@ pub(crate) fn floor(cluster: &ValidatedCluster) -> Option<u64> {
         Workload::of_variables(variable),
     );
     let limit = Sizes::of(&cluster.resources).memory_bytes()?;
-    let plan = profile.split(limit, cluster.cache, load).ok()?;
+    let files = crate::controller::validate::files::are_enabled(&cluster.pod);
+    let plan = profile.split_for(limit, cluster.cache, load, files).ok()?;
     Some(sizing::min_limit(&plan, cluster.cache, load))
 }
 

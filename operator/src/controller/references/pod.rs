@@ -3,7 +3,10 @@
 use k8s_openapi::api::core::v1::{EnvFromSource, KeyToPath};
 
 use super::{Kind, Reference};
-use crate::crd::{EnvVar, Pod, containers::Volume, pod::is_object_name};
+use crate::{
+    controller::validate::files,
+    crd::{EnvVar, Pod, containers::Volume, pod::is_object_name},
+};
 
 /// One use of an object.
 struct Source<'a> {
@@ -66,7 +69,11 @@ pub(super) fn references<'a>(pod: &'a Pod) -> Vec<Reference<'a>> {
         add(format!("pod.{list}[{}]", container.name), sources.collect());
     }
     for one in &pod.volumes {
-        add(format!("pod.volumes[{}]", one.name), volume(one));
+        let field = match one.name == files::VOLUME {
+            true => "files.store.claimName".to_owned(),
+            false => format!("pod.volumes[{}]", one.name),
+        };
+        add(field, volume(one));
     }
     all
 }

@@ -6,10 +6,10 @@ use super::{Refusal, memory_plan, refuse};
 use crate::{
     amount::Amount,
     conditions::Reason,
-    crd::{FlowerCluster, Resources},
+    crd::{FlowerCluster, Pod, Resources},
 };
 
-pub(super) fn check(object: &FlowerCluster, cache: CachePolicy) -> Result<(), Refusal> {
+pub(super) fn check(object: &FlowerCluster, cache: CachePolicy, pod: &Pod) -> Result<(), Refusal> {
     let invalid = |why: String| {
         refuse(
             Reason::AutoscalingInvalid,
@@ -40,7 +40,7 @@ pub(super) fn check(object: &FlowerCluster, cache: CachePolicy) -> Result<(), Re
             memory.min, memory.max
         ));
     };
-    match memory_plan(min, cache, &object.spec.pod) {
+    match memory_plan(min, cache, pod) {
         Ok(_) => Ok(()),
         Err(cannot) => invalid(format!("memory.min is too low: {cannot}")),
     }

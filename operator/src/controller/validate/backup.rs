@@ -137,20 +137,23 @@ fn unix_ms(time: &str) -> Result<u64, Refusal> {
 }
 
 fn location(field: &str, spec: &spec::Store) -> Result<Location, Refusal> {
-    let invalid = |why: &str| {
+    locate(spec, format!("/mnt/{field}")).or_else(|why| {
         refuse(
             BackupInvalid,
             format!("spec.{field}.store is invalid: {why}"),
         )
-    };
-    let directory = format!("/mnt/{field}");
+    })
+}
+
+/// Checks a store whose Secret or claim is mounted at `directory`.
+pub(super) fn locate(spec: &spec::Store, directory: String) -> Result<Location, &'static str> {
     let url = match (spec.url.strip_prefix("file:///"), &spec.claim_name) {
         (Some(path), Some(_)) if spec.secret_name.is_none() && !path.contains("..") => {
             format!("file://{directory}/{path}")
         }
         (None, None) => spec.url.clone(),
         _ => {
-            return invalid(
+            return Err(
                 "use claimName only together with a file:///PATH URL, without '..' or secretName",
             );
         }
@@ -162,9 +165,7 @@ fn location(field: &str, spec: &spec::Store) -> Result<Location, Refusal> {
         credentials_dir: spec.secret_name.as_ref().map(|_| directory.clone()),
         workload_identity: spec.workload_identity,
     };
-    if let Err(why) = store.check() {
-        return invalid(why);
-    }
+    store.check()?;
     Ok(Location {
         store,
         directory,

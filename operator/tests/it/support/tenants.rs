@@ -103,8 +103,12 @@ impl Catalog {
         match route {
             path::QUOTA => {
                 let call: SetQuota = serde_json::from_value(call).expect("a quota");
-                one.quota = call.quota();
+                one.quota = Quota {
+                    file_bytes: one.quota.file_bytes,
+                    ..call.quota()
+                };
             }
+            flower_api::files::path::QUOTA => one.quota.file_bytes = call["fileBytes"].as_u64(),
             path::MOVE if self.refuses_moves => {
                 let detail = "the move was undone: not enough disk space";
                 let problem = wire::Problem::new(409, code::MOVE_FAILED, "Move failed", detail);

@@ -9,7 +9,10 @@ use flower_api::{
 };
 
 use super::{cut, is_name, items_of};
-use crate::{data::{jobs::EXPIRY_INDEX, text::Tokenizer}, txn::references};
+use crate::{
+    data::{jobs::EXPIRY_INDEX, text::Tokenizer},
+    txn::references,
+};
 
 /// `at` names the index.
 pub(super) fn check_search(at: &str, index: &Index, table: &Table, problems: &mut Vec<String>) {

@@ -163,7 +163,7 @@
       async createPartition(name, options = {}) {
         if (typeof name !== "string") throw new TypeError("ctx.createPartition() takes the partition's name");
         const { quota = {} } = checked("createPartition", options, ["quota"]);
-        checked("createPartition", quota, ["storedBytes", "callsPerSecond", "watches"]);
+        checked("createPartition", quota, ["storedBytes", "fileBytes", "callsPerSecond", "watches"]);
         return ask({ op: "createPartition", name, quota });
       },
       /** @type {(request: Request, options?: unknown) => Promise<object | null>} */
@@ -190,6 +190,7 @@
   }
 
   actions.ask = ask;
+  actions.encode = (value, what) => bundle.encode(value, what);
   actions.methods = {};
   actions.load = (loaded) => {
     bundle = loaded;

@@ -154,6 +154,7 @@ export interface Actions {
   // actions.js
   /** Like `request`, but rejects with a `CallError` or a declared fault. */
   ask(what: object): Promise<Unchecked>;
+  encode: Bundle["encode"];
   /** Further methods of `ctx`, from the scripts that follow. */
   methods: Record<string, Method>;
   load(bundle: Bundle): void;

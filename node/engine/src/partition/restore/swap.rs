@@ -34,7 +34,7 @@ use crate::{
 const SPARE_START: &[u8] = b"spare\0";
 const SPARE_END: &[u8] = b"spare\x01";
 /// Metadata that describes the tenant as it is now, not its data.
-const UNCHANGED: [&[u8]; 3] = [quota::KEY, KEY, canary::KEY];
+const UNCHANGED: [&[u8]; 4] = [quota::KEY, meta::FILE_QUOTA, KEY, canary::KEY];
 const SPACES: [Space; 6] = [
     Space::Meta,
     Space::Data,

@@ -37,7 +37,9 @@ impl StorageCheck {
     ) -> Option<Self> {
         let limited = match work.inner() {
             Command::Mutate(_) | Command::Import(_) => true,
-            Command::Fire(due) => migration::name_of(due).or(expiry::table_of(&due.name)).is_none(),
+            Command::Fire(due) => migration::name_of(due)
+                .or(expiry::table_of(&due.name))
+                .is_none(),
             _ => false,
         };
         (limited && work.partition() != Partition::ROOT.name()).then(|| Self {

@@ -1,0 +1,127 @@
+//! `flower files`: checks or sweeps the file store, and waits for the result.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use flower_api::{
+    admin::{AdminError, Endpoint},
+    files::{Maintain, Outcome, Task, path},
+    transport::{AdminRequest, AdminTransport, Patience},
+};
+use flower_engine::partition::Partition;
+
+use crate::{AdminTarget, Failure, Output, admin_client::AdminClient, print, progress::showing};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Subcommand)]
+pub(super) enum FilesCommand {
+    /// Look up the bytes of every file, and exit with 3 if any are missing.
+    ///
+    /// Files that came from a restore, a fork or an import are first copied, so that they no longer
+    /// depend on their source.
+    Check(Scope),
+    /// Mark the objects of deleted files, and delete those that no restore can need any more.
+    ///
+    /// The cluster also does this on a schedule.
+    Sweep(Scope),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Scope {
+    /// Only this partition, instead of all.
+    #[arg(long, value_name = "NAME", value_parser = Partition::new)]
+    partition: Option<Partition>,
+    #[command(flatten)]
+    at: AdminTarget,
+}
+
+pub(super) async fn files(command: FilesCommand, output: Output) -> Result<(), Failure> {
+    let (task, scope) = match command {
+        FilesCommand::Check(scope) => (Task::Check, scope),
+        FilesCommand::Sweep(scope) => (Task::Sweep, scope),
+    };
+    let (client, at) = scope.at.client()?;
+    let partition = scope.partition.map(|partition| partition.to_string());
+    let outcome = run(&client, &at, task, partition).await?;
+    let complaint = complaint(&outcome, task);
+    if output == Output::Json {
+        print::json(&outcome)?;
+        return complaint.map_or(Ok(()), |_| Err(Failure::already_reported()));
+    }
+    let (files, copied, missing) = (outcome.files, outcome.copied, outcome.missing);
+    print::line(format_args!(
+        "Files: {files}, of which {copied} were copied from another cluster or partition and {missing} are missing."
+    ));
+    if task == Task::Sweep {
+        let (deleted, unused) = (outcome.deleted, outcome.unused);
+        print::line(format_args!(
+            "Objects without a file: {deleted} deleted, {unused} kept for now."
+        ));
+    }
+    for why in &outcome.skipped {
+        print::line(format_args!("Skipped {}.", print::printable(why)));
+    }
+    complaint.map_or(Ok(()), |why| Err(Failure::refused(why)))
+}
+
+async fn run(
+    client: &AdminClient,
+    at: &Endpoint,
+    task: Task,
+    partition: Option<String>,
+) -> Result<Outcome, AdminError> {
+    let call = Maintain {
+        id: uuid::Uuid::now_v7().to_string(),
+        task,
+        partition,
+    };
+    let poll = async {
+        loop {
+            let request = AdminRequest::with(at, path::MAINTAIN, Patience::Long, &call)?;
+            let outcome: Outcome = client.exchange(at, request).await?.decoded(at)?;
+            if outcome.done {
+                return Ok(outcome);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    };
+    showing("reading the file store", poll).await
+}
+
+/// What has gone wrong, if anything.
+fn complaint(outcome: &Outcome, task: Task) -> Option<String> {
+    let mut all = outcome.errors.clone();
+    if task == Task::Check {
+        all.extend(
+            outcome
+                .skipped
+                .iter()
+                .map(|why| format!("did not check {why}")),
+        );
+    }
+    if outcome.missing > 0 {
+        all.push(format!(
+            "the file store lacks the bytes of {} of {} files, such as {}. If they are in another \
+             store, copy its folders into this one and run `flower files check`",
+            outcome.missing,
+            outcome.files,
+            outcome.missing_files.join(", ")
+        ));
+    }
+    (!all.is_empty()).then(|| print::printable(&all.join("; ")))
+}
+
+/// Gives an imported partition its own copies of its files. Returns a warning if it lacks some.
+pub(super) async fn after_import(
+    client: &AdminClient,
+    at: &Endpoint,
+    partition: &str,
+) -> Option<String> {
+    let cluster = client.clone().in_partition(None);
+    let why = match run(&cluster, at, Task::Check, Some(partition.to_owned())).await {
+        Ok(outcome) => complaint(&outcome, Task::Check)?,
+        Err(error) => error.to_string(),
+    };
+    Some(format!("an export holds only the rows of files, and {why}"))
+}

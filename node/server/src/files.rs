@@ -1,0 +1,134 @@
+//! Files; see `docs/guide/files.md`.
+//!
+//! The node that receives a request moves the bytes between its client and the store. It reaches
+//! the file's row through built-in functions, which run in the partition's group like any other.
+
+mod budget;
+mod download;
+pub(crate) mod grant;
+mod maintenance;
+pub(crate) mod media;
+mod rows;
+mod store;
+mod sweep;
+mod upload;
+
+use std::sync::Arc;
+
+use flower_api::{
+    ClusterId,
+    files::code,
+    limits::MIB,
+    sizing::{self, MemoryPlan},
+    wire::{self, Problem},
+};
+use flower_engine::{admin::files::sweep::object_name, partition::Partition};
+use parking_lot::Mutex;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use rand::{Rng, rngs::StdRng};
+
+use crate::{backup::Backups, cluster::Coordinator, config::FileSettings, group::Group};
+use budget::Budget;
+pub(crate) use download::File;
+pub(crate) use rows::{Gateway, Rows, Who};
+use store::{Store, StoreError};
+pub(crate) use upload::Upload;
+
+type Result<T> = std::result::Result<T, Box<Problem>>;
+
+/// The characters of a cluster id that are escaped in keys.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+
+/// A node's access to the file store.
+pub(crate) struct Files {
+    group: Arc<Group>,
+    cluster: Arc<Coordinator>,
+    backups: Arc<Backups>,
+    settings: FileSettings,
+    store: Mutex<Option<Store>>,
+    budget: Budget,
+    random: Mutex<StdRng>,
+    jobs: maintenance::Jobs,
+}
+
+impl Files {
+    /// `None` unless a store is configured.
+    pub fn new(
+        cluster: &Arc<Coordinator>,
+        backups: &Arc<Backups>,
+        plan: Option<MemoryPlan>,
+    ) -> Option<Arc<Self>> {
+        let group = &cluster.group;
+        let limit = plan.map_or(512 * MIB, |plan| plan.limit_bytes);
+        Some(Arc::new(Self {
+            settings: group.options.files.clone()?,
+            group: group.clone(),
+            cluster: cluster.clone(),
+            backups: backups.clone(),
+            store: Mutex::default(),
+            budget: Budget::new(sizing::files_bytes(limit)),
+            random: Mutex::new(group.env.seeds.child("files").rng()),
+            jobs: maintenance::Jobs::default(),
+        }))
+    }
+
+    /// The error of a node without a store.
+    pub fn disabled() -> Box<Problem> {
+        let detail =
+            "this node has no file store; set spec.files, or FLOWER_FILES_URL on every node";
+        let problem = Problem::new(409, code::DISABLED, "Files disabled", detail);
+        Box::new(problem.setting("FLOWER_FILES_URL"))
+    }
+
+    /// The client. After a failure it is built again, which rereads the credentials.
+    async fn store(&self) -> std::result::Result<Store, StoreError> {
+        let known = self.store.lock().clone();
+        if let Some(store) = known.filter(|store| !store.has_failed()) {
+            return Ok(store);
+        }
+        let store = Store::open(&self.group, &self.settings.store).await?;
+        Ok(self.store.lock().insert(store).clone())
+    }
+
+    fn cluster_id(&self) -> Result<ClusterId> {
+        self.group.consensus.me().cluster().ok_or_else(|| {
+            let why = "this node has not joined a cluster yet; use another node";
+            Box::new(Problem::new(503, wire::code::NOT_READY, "Not ready", why).retryable())
+        })
+    }
+
+    /// The folder of this cluster. It writes and deletes nowhere else.
+    fn own_folder(&self) -> Result<String> {
+        Ok(utf8_percent_encode(&self.cluster_id()?.0, ESCAPED).to_string())
+    }
+
+    /// The folder of a partition's objects.
+    fn folder_of(&self, partition: &Partition) -> Result<String> {
+        Ok(format!("{}/files/{partition}", self.own_folder()?))
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.group.agreed_time.clock.wall_ms()
+    }
+
+    /// A name that no other object has.
+    fn new_name(&self) -> String {
+        object_name(self.now_ms(), self.random.lock().random())
+    }
+
+    /// The key that an object has, or will get, in a partition of this cluster. The rows of a restored
+    /// cluster or an imported partition name another until their objects have been copied.
+    fn own_key(&self, partition: &Partition, key: &str) -> Result<Option<String>> {
+        let folder = self.folder_of(partition)?;
+        let is_name = |name: &str| flower_engine::admin::files::sweep::created_ms(name).is_some();
+        Ok(match key.split('/').collect::<Vec<_>>()[..] {
+            [_, "files", _, name] if is_name(name) => Some(format!("{folder}/{name}")),
+            _ => None,
+        })
+    }
+}
+
+fn overloaded(detail: &str) -> Box<Problem> {
+    let problem = Problem::new(429, wire::code::OVERLOADED, "Overloaded", detail);
+    Box::new(problem.retryable())
+}

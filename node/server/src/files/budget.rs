@@ -1,0 +1,112 @@
+//! Limits the number and the memory of a node's uploads and downloads.
+//!
+//! An open transfer needs little memory. It takes more only while it talks to the store, and gives
+//! that back while it waits for its client, so slow clients do not hold up the others.
+
+use std::{
+    collections::BTreeMap,
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
+
+use flower_api::limits::KIB;
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// The share of the budget that allows one more open download, or upload.
+const DOWNLOAD_BYTES: u64 = 32 * KIB;
+const UPLOAD_BYTES: u64 = 128 * KIB;
+/// Each upload can hold two parts in temporary files.
+const MAX_UPLOADS: u64 = 256;
+/// The transfers of one end user or anonymous address.
+const CALLER_DOWNLOADS: usize = 16;
+const CALLER_UPLOADS: usize = 8;
+
+/// A place among the open transfers.
+pub(super) struct Slot {
+    _caller: Option<OwnedSemaphorePermit>,
+    _node: OwnedSemaphorePermit,
+}
+
+/// The open transfers in one direction.
+pub(super) struct Slots {
+    node: Arc<Semaphore>,
+    callers: Mutex<BTreeMap<String, Weak<Semaphore>>>,
+    per_caller: usize,
+}
+
+impl Slots {
+    fn new(count: u64, per_caller: usize) -> Self {
+        Self {
+            node: Arc::new(Semaphore::new(count as usize)),
+            callers: Mutex::default(),
+            per_caller,
+        }
+    }
+
+    fn of_caller(&self, caller: &str) -> Arc<Semaphore> {
+        let mut callers = self.callers.lock();
+        if let Some(known) = callers.get(caller).and_then(Weak::upgrade) {
+            return known;
+        }
+        callers.retain(|_, slots| slots.strong_count() > 0);
+        let slots = Arc::new(Semaphore::new(self.per_caller));
+        callers.insert(caller.to_owned(), Arc::downgrade(&slots));
+        slots
+    }
+
+    /// Waits for a slot. `caller` is `None` for backends, which only the node's limit applies to.
+    pub async fn take(&self, caller: Option<&str>) -> Option<Slot> {
+        let own = match caller {
+            Some(caller) => Some(self.of_caller(caller).acquire_owned().await.ok()?),
+            None => None,
+        };
+        Some(Slot {
+            _caller: own,
+            _node: self.node.clone().acquire_owned().await.ok()?,
+        })
+    }
+}
+
+pub(super) struct Budget {
+    pub uploads: Slots,
+    pub downloads: Slots,
+    /// In KiB.
+    memory: Arc<Semaphore>,
+    waiting: AtomicUsize,
+}
+
+/// Counts a transfer among those that wait for memory.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Relaxed);
+    }
+}
+
+impl Budget {
+    pub fn new(bytes: u64) -> Self {
+        Self {
+            uploads: Slots::new((bytes / UPLOAD_BYTES).min(MAX_UPLOADS), CALLER_UPLOADS),
+            downloads: Slots::new(bytes / DOWNLOAD_BYTES, CALLER_DOWNLOADS),
+            memory: Arc::new(Semaphore::new((bytes / KIB) as usize)),
+            waiting: AtomicUsize::new(0),
+        }
+    }
+
+    /// Waits in line for memory, which must be less than the budget.
+    pub async fn reserve(&self, bytes: u64) -> Option<OwnedSemaphorePermit> {
+        self.waiting.fetch_add(1, Relaxed);
+        let _waiting = Waiting(&self.waiting);
+        let kib = bytes.div_ceil(KIB) as u32;
+        self.memory.clone().acquire_many_owned(kib).await.ok()
+    }
+
+    /// Whether a transfer waits for memory.
+    pub fn is_contended(&self) -> bool {
+        self.waiting.load(Relaxed) > 0
+    }
+}

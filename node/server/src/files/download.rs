@@ -1,0 +1,236 @@
+//! Streams the bytes of a file from the store.
+//!
+//! Downloads take turns: one that has held its memory for a while closes its request if others wait,
+//! and continues later with a range. It does the same when the store's connection breaks.
+
+use std::{ops::Range, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use flower_api::{files::code, limits::KIB, wire::Problem};
+use futures::{StreamExt, stream::BoxStream};
+use ring::digest::{Context, SHA256};
+use serde::Deserialize;
+use serde_json::json;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+
+use super::{
+    Files, Result, overloaded,
+    rows::{Access, Rows, Who},
+    store::{self, Items, StoreError},
+};
+
+/// The buffers of an open request to the store.
+const TURN_BYTES: u64 = 512 * KIB;
+const TURN: Duration = Duration::from_secs(1);
+/// Chunks are copied in slices, because each keeps its whole read buffer alive.
+const SLICE_BYTES: usize = 32 << 10;
+/// How long a download waits for a slot and for memory.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A file that its caller may read.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct File {
+    pub name: String,
+    #[serde(rename = "type")]
+    pub media_type: String,
+    pub size: u64,
+    pub sha256: String,
+    object: String,
+    /// Whether anyone may read it.
+    pub public: bool,
+}
+
+impl Rows {
+    /// Finds a file, and applies its read rule.
+    pub(crate) async fn open(&self, who: &Who, kind: &str, id: &str) -> Result<File> {
+        let args = json!({ "kind": kind, "id": id, "caller": who });
+        let reply = self.query("__files.open", &args).await;
+        let reply = reply.map_err(|why| Access::Read.explain(who, kind, why))?;
+        let file: Option<File> = reply.decode()?;
+        file.ok_or_else(|| Access::Read.unknown(who, kind))
+    }
+}
+
+/// An open request to the store.
+struct Turn {
+    body: Items<Bytes>,
+    _memory: Option<OwnedSemaphorePermit>,
+}
+
+/// Moves bytes from the store to a reader.
+struct Pump {
+    files: Arc<Files>,
+    key: String,
+    /// What remains.
+    range: Range<u64>,
+    /// The hash so far and the expected one, if the whole file is read.
+    hash: Option<(Context, String)>,
+    reader: mpsc::Sender<Bytes>,
+    /// How long the reader may take nothing.
+    stall: Duration,
+}
+
+impl Files {
+    /// The bytes of a range of a file. The stream ends with an error unless they are complete.
+    /// `quota` names the end user that it counts against.
+    pub async fn download(
+        self: &Arc<Self>,
+        rows: &Rows,
+        file: &File,
+        range: Range<u64>,
+        quota: Option<&str>,
+        stall: Duration,
+    ) -> Result<BoxStream<'static, std::result::Result<Bytes, String>>> {
+        if range.is_empty() {
+            return Ok(futures::stream::empty().boxed());
+        }
+        let env = &self.group.env;
+        let admitted = async {
+            let slot = self.budget.downloads.take(quota).await;
+            (slot, self.reserve_turn(&range).await)
+        };
+        let admitted = env.within(PATIENCE, admitted).await;
+        let busy = || overloaded("too many downloads at once; retry shortly");
+        let (slot, memory) = admitted.ok_or_else(busy)?;
+        let (key, body) = self.find(rows, file, &range).await?;
+        let (reader, chunks) = mpsc::channel(2);
+        let length = range.end - range.start;
+        let pump = Pump {
+            files: self.clone(),
+            key,
+            range,
+            hash: (length == file.size).then(|| (Context::new(&SHA256), file.sha256.clone())),
+            reader,
+            stall,
+        };
+        let turn = Turn {
+            body,
+            _memory: memory,
+        };
+        let tasks = env.tasks.clone();
+        env.tasks.spawn_brief("download", async move {
+            tokio::select! {
+                () = tasks.stopping() => {}
+                ended = pump.run(turn) => if let Err(error) = ended {
+                    warn!(%error, "a download was cut off");
+                },
+            }
+            drop(slot);
+        });
+        let next = |(mut chunks, left): (mpsc::Receiver<Bytes>, u64)| async move {
+            if left == 0 {
+                return None;
+            }
+            let chunk = chunks.recv().await;
+            let left = chunk.as_ref().map_or(0, |chunk| left - chunk.len() as u64);
+            let chunk = chunk.ok_or_else(|| "the download of the file was cut off".to_owned());
+            Some((chunk, (chunks, left)))
+        };
+        Ok(futures::stream::unfold((chunks, length), next).boxed())
+    }
+
+    async fn reserve_turn(&self, range: &Range<u64>) -> Option<OwnedSemaphorePermit> {
+        let bytes = TURN_BYTES.min(range.end - range.start);
+        self.budget.reserve(bytes).await
+    }
+
+    /// Opens this partition's copy of an object, or else the original.
+    async fn find(
+        &self,
+        rows: &Rows,
+        file: &File,
+        range: &Range<u64>,
+    ) -> Result<(String, Items<Bytes>)> {
+        let own = self.own_key(&rows.partition, &file.object)?;
+        let mut keys = own.map_or_else(Vec::new, |own| vec![own, file.object.clone()]);
+        keys.dedup();
+        let store = self.store().await?;
+        for key in keys {
+            match store.read(&key, range.clone()).await {
+                Ok((size, body)) if size == file.size => return Ok((key, body)),
+                Err(error) if !error.is_not_found => return Err(error.into()),
+                _ => {}
+            }
+        }
+        self.group.file_metrics.missing.inc();
+        error!(
+            object = file.object,
+            "the file store lacks the object of a file"
+        );
+        let detail = "the file store lacks the bytes of this file; run `flower files check`";
+        Err(Problem::new(500, code::MISSING, "File missing", detail).into())
+    }
+}
+
+impl Pump {
+    async fn run(mut self, mut turn: Turn) -> store::Result<()> {
+        loop {
+            let start = self.range.start;
+            match self.pass(turn).await {
+                Ok(false) => return Ok(()),
+                Err(error) if self.range.start == start => return Err(error),
+                Ok(true) | Err(_) => {}
+            }
+            let room = self.reader.reserve();
+            let has_room = self.files.group.env.within(self.stall, room).await;
+            if has_room.map(|room| room.is_ok()) != Some(true) {
+                return Ok(());
+            }
+            let memory = self.files.reserve_turn(&self.range).await;
+            let store = self.files.store().await?;
+            turn = Turn {
+                body: store.read(&self.key, self.range.clone()).await?.1,
+                _memory: memory,
+            };
+        }
+    }
+
+    /// Passes bytes on for one turn. Returns whether the reader wants another.
+    async fn pass(&mut self, mut turn: Turn) -> store::Result<bool> {
+        let (files, reader) = (self.files.clone(), self.reader.clone());
+        let (group, begun) = (&files.group, files.group.now());
+        let mut chunk = Bytes::new();
+        while !self.range.is_empty() {
+            if chunk.is_empty() {
+                if group.now() - begun > TURN && files.budget.is_contended() {
+                    return Ok(true);
+                }
+                let short = || StoreError::new(format!("{} ends early", self.key));
+                chunk = turn.body.next().await?.ok_or_else(short)?;
+                chunk.truncate(
+                    usize::try_from(self.range.end - self.range.start).unwrap_or(usize::MAX),
+                );
+                continue;
+            }
+            let blocked = group.now();
+            let room = loop {
+                match group.env.within(TURN, reader.reserve()).await {
+                    Some(Ok(room)) => break room,
+                    None if files.budget.is_contended() => return Ok(true),
+                    None if group.now() - blocked < self.stall => {}
+                    Some(Err(_)) | None => return Ok(false),
+                }
+            };
+            let slice = Bytes::copy_from_slice(&chunk.split_to(chunk.len().min(SLICE_BYTES)));
+            self.range.start += slice.len() as u64;
+            if !self.is_intact(&slice) {
+                group.file_metrics.missing.inc();
+                error!(object = self.key, "the object of a file has changed");
+                return Ok(false);
+            }
+            let metrics = &group.file_metrics;
+            metrics.downloaded_bytes.inc_by(slice.len() as u64);
+            room.send(slice);
+        }
+        Ok(false)
+    }
+
+    /// False for the last slice of a file with the wrong hash, so that it never looks complete.
+    fn is_intact(&mut self, slice: &[u8]) -> bool {
+        let Some((hash, expected)) = &mut self.hash else {
+            return true;
+        };
+        hash.update(slice);
+        !self.range.is_empty() || hex::encode(hash.clone().finish()) == *expected
+    }
+}

@@ -1,0 +1,192 @@
+//! Marks and deletes the objects that no row refers to. The engine decides; this does the I/O.
+//!
+//! All progress is in the store, below `CLUSTER/sweep`. Two sweeps may run at once, as after a change
+//! of leader, because each deletes only what its own fresh reads allow.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use flower_engine::{
+    Space, View,
+    admin::files::sweep::{Mark, Sweep, Verdict, created_ms},
+    key::meta,
+    partition::{Command, Partition},
+    sequencer,
+};
+use futures::{StreamExt, TryStreamExt, stream};
+use serde::Serialize;
+
+use super::{
+    Files,
+    maintenance::{CONCURRENCY, Failure, Result, Run},
+    store::Store,
+};
+use crate::cluster::files::Place;
+
+/// Objects in one mark, and in one question to a group.
+const BATCH: usize = 500;
+const COMMIT_LIMIT: Duration = Duration::from_secs(30);
+
+/// Holds the random id of the cluster that the folder belongs to.
+const OWNER: &str = "owner";
+/// Holds the time at which the last complete sweep ended.
+const FINISHED: &str = "finished";
+/// Written to read the store's clock.
+const STARTED: &str = "started";
+const MARKS: &str = "marks";
+
+impl Files {
+    fn sweep_key(&self, name: &str) -> Result<String> {
+        Ok(format!("{}/sweep/{name}", self.own_folder()?))
+    }
+
+    /// `None` if there was none, or if it seems to lie in the future.
+    pub(super) async fn since_last_sweep(&self, store: &Store) -> Result<Option<Duration>> {
+        let stored = store.get(&self.sweep_key(FINISHED)?).await?;
+        let at_ms = stored.and_then(|json| serde_json::from_slice::<u64>(&json).ok());
+        let since_ms = at_ms.and_then(|at_ms| self.now_ms().checked_sub(at_ms));
+        Ok(since_ms.map(Duration::from_millis))
+    }
+
+    /// Tells this cluster from another with the same id. People choose and reuse those.
+    async fn owner(&self) -> Result<String> {
+        let group = &self.group;
+        let read = |key: &[u8]| group.stored(group.consensus.view().get(Space::Meta, key));
+        if read(meta::HISTORY)?.is_none() {
+            let identify = sequencer::Command::Partitions(Arc::new(Command::Identify));
+            group
+                .router
+                .lead(identify, group.now() + COMMIT_LIMIT)
+                .await?;
+        }
+        let unidentified = || Failure::Error("the group has no id yet".to_owned());
+        let history = read(meta::HISTORY)?.ok_or_else(unidentified)?;
+        let source = read(meta::RESTORED_FROM)?.unwrap_or_default();
+        let source = String::from_utf8_lossy(&source);
+        Ok(format!("{} {source}", hex::encode(history)))
+    }
+}
+
+impl Run<'_> {
+    async fn put_json(&self, key: &str, value: &(impl Serialize + Sync)) -> Result<()> {
+        let json = serde_json::to_vec(value).unwrap_or_default();
+        Ok(self.store.put(key, json).await?)
+    }
+
+    /// Claims the cluster's folder, and reads the clocks and the backups.
+    pub(super) async fn begin_sweep(&self) -> Result<Sweep> {
+        let (files, store) = (self.files, &self.store);
+        let (key, owner) = (files.sweep_key(OWNER)?, files.owner().await?);
+        match store.get(&key).await? {
+            None => store.put(&key, owner.into_bytes()).await?,
+            Some(stored) if stored == owner.as_bytes() => {}
+            Some(_) => {
+                return Err(Failure::Error(format!(
+                    "the file store's folder belongs to another cluster with the same id; if \
+                     nothing needs that one's files, delete {key}"
+                )));
+            }
+        }
+        let (key, now_ms) = (files.sweep_key(STARTED)?, files.now_ms());
+        self.put_json(&key, &now_ms).await?;
+        let store_ms = store.head(&key).await?.map_or(0, |entry| entry.modified_ms);
+        let live = files.cluster.live_groups()?;
+        let backups = files.backups.restorable(&live).await;
+        Ok(Sweep {
+            now_ms,
+            store_ms,
+            grace_ms: files.settings.grace.as_millis() as u64,
+            backups: backups.map_err(|why| Failure::Error(format!("{why:#}")))?,
+        })
+    }
+
+    pub(super) async fn finish_sweep(&self) -> Result<()> {
+        let key = self.files.sweep_key(FINISHED)?;
+        self.put_json(&key, &self.files.now_ms()).await
+    }
+
+    /// The partitions that have objects or marks.
+    pub(super) async fn stored_partitions(&self) -> Result<BTreeSet<Partition>> {
+        let objects = format!("{}/files", self.files.own_folder()?);
+        let mut names = self.store.folders(&objects).await?;
+        names.extend(self.store.folders(&self.files.sweep_key(MARKS)?).await?);
+        Ok(names.iter().flat_map(|name| Partition::new(name)).collect())
+    }
+
+    pub(super) async fn sweep(
+        &self,
+        sweep: &Sweep,
+        place: Place,
+        partition: &Partition,
+    ) -> Result<()> {
+        let marks = self.files.sweep_key(&format!("{MARKS}/{partition}"))?;
+        let folder = self.files.folder_of(partition)?;
+        let mut listing = self.store.list(&marks);
+        while let Some(entry) = listing.next().await? {
+            let key = format!("{marks}/{}", entry.name);
+            let Some(json) = self.store.get(&key).await? else {
+                continue;
+            };
+            let verdict = match serde_json::from_slice::<Mark>(&json) {
+                Ok(mark) if !sweep.is_due(&mark, entry.modified_ms) => Verdict::Wait,
+                Ok(mark) => {
+                    let mut objects = mark.objects().to_vec();
+                    objects.retain(|key| key.rsplit_once('/').unwrap_or_default().0 == folder);
+                    let cluster = &self.files.cluster;
+                    let current = cluster.unused_files(place, partition, objects).await?;
+                    sweep.decide(&mark, entry.modified_ms, &current, self.files.now_ms())
+                }
+                Err(_) => Verdict::Forget,
+            };
+            self.apply(&key, verdict).await?;
+        }
+        let (mut listing, mut is_listed) = (self.store.list(&folder), false);
+        while !is_listed {
+            let mut objects = Vec::new();
+            while objects.len() < BATCH && !is_listed {
+                let entry = listing.next().await?;
+                is_listed = entry.is_none();
+                let entry = entry.filter(|entry| created_ms(&entry.name).is_some());
+                objects.extend(entry.map(|entry| format!("{folder}/{}", entry.name)));
+            }
+            if objects.is_empty() {
+                break;
+            }
+            let unused = self
+                .files
+                .cluster
+                .unused_files(place, partition, objects)
+                .await?;
+            if !unused.objects.is_empty() {
+                self.outcome.lock().unused += unused.objects.len() as u64;
+                let key = format!("{marks}/{}", self.files.new_name());
+                self.put_json(&key, &sweep.mark(unused, self.files.now_ms()))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Carries out the verdict on the mark at `key`.
+    async fn apply(&self, key: &str, verdict: Verdict) -> Result<()> {
+        match verdict {
+            Verdict::Wait => return Ok(()),
+            Verdict::Replace(expired) => return self.put_json(key, &expired).await,
+            Verdict::Forget => {}
+            Verdict::Delete(objects) => {
+                let deletions = Vec::from_iter(objects.into_iter().map(|key| self.delete(key)));
+                let deletions = stream::iter(deletions).buffer_unordered(CONCURRENCY);
+                deletions.try_collect::<()>().await?;
+            }
+        }
+        Ok(self.store.delete(key).await?)
+    }
+
+    /// An object is in several marks, so it may be gone already.
+    async fn delete(&self, key: String) -> Result<()> {
+        if self.store.head(&key).await?.is_some() {
+            self.store.delete(&key).await?;
+            self.outcome.lock().deleted += 1;
+        }
+        Ok(())
+    }
+}

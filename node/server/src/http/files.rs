@@ -1,0 +1,347 @@
+//! The routes for files. The node that receives a request serves it, whichever group has the partition.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use axum::{
+    Router,
+    body::{Body, HttpBody},
+    extract::{Request, State},
+    response::Response,
+    routing::{get, post},
+};
+use flower_api::{
+    files::code,
+    wire::{Problem, header as own},
+};
+use flower_engine::receipt::IdempotencyKey;
+use futures::{StreamExt, TryStreamExt};
+use http::{HeaderName, HeaderValue, Method, StatusCode, Version, header, request::Parts};
+
+use super::{
+    Front,
+    admin::{BODY, answer, led},
+    body,
+    callers::Identity,
+    calls::{HandlerResult, decode, json},
+    names,
+    problem::{malformed, only, respond, set, set_text},
+};
+use crate::{
+    actions,
+    files::{Files, Gateway, Rows, Upload, Who, grant},
+    service::Components,
+};
+
+type Result<T> = std::result::Result<T, Box<Problem>>;
+
+/// The routes of the client port.
+pub(super) fn routes() -> Router<Front> {
+    let route = |step: Step| {
+        move |State(front): State<Front>, request: Request| serve(front, request, step)
+    };
+    Router::new()
+        .route("/v1/p/{partition}/files/{kind}", post(route(Step::Upload)))
+        .route(
+            "/v1/p/{partition}/files/{kind}/{id}",
+            get(route(Step::Download)),
+        )
+        .route(
+            "/v1/p/{partition}/files/{kind}/{id}/link",
+            post(route(Step::Link)),
+        )
+}
+
+#[derive(Clone, Copy)]
+enum Step {
+    Upload,
+    Download,
+    Link,
+}
+
+impl Step {
+    fn parameters(self) -> &'static [&'static str] {
+        match self {
+            Self::Upload => &["name", "fields", "check", "size"],
+            Self::Download => &["grant", "download"],
+            Self::Link => &["expiresInMs"],
+        }
+    }
+}
+
+/// One request for a file.
+struct FileCall<'a> {
+    front: &'a Front,
+    parts: &'a Parts,
+    files: Arc<Files>,
+    rows: Rows,
+    kind: String,
+    id: String,
+    parameters: BTreeMap<String, String>,
+}
+
+async fn serve(front: Front, request: Request, step: Step) -> Response {
+    let (parts, body) = request.into_parts();
+    let (id, has_body) = (front.request_id(&parts), !body.is_end_stream());
+    let answer = async {
+        let call = FileCall::new(&front, &parts, &id, step)?;
+        match step {
+            Step::Upload => Box::pin(call.upload(body)).await,
+            Step::Download => Box::pin(call.download()).await,
+            Step::Link => Box::pin(call.link()).await,
+        }
+    };
+    let mut response = answer.await.unwrap_or_else(|problem| {
+        let mut response = respond(*problem, &id);
+        // The unread rest of the body makes the connection unusable.
+        if has_body && parts.version < Version::HTTP_2 {
+            set_text(response.headers_mut(), header::CONNECTION, "close");
+        }
+        response
+    });
+    set_text(response.headers_mut(), names::REQUEST_ID, &id);
+    response
+}
+
+/// The query parameters. A download may carry unrelated ones, such as a cache buster.
+fn parameters(parts: &Parts, known: &[&str]) -> Result<BTreeMap<String, String>> {
+    let mut all = BTreeMap::new();
+    let pairs = parts.uri.query().unwrap_or_default().split('&');
+    for pair in pairs.filter(|pair| !pair.is_empty()) {
+        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
+        if !known.contains(&name) && !parts.method.is_safe() {
+            let known = known.join(", ");
+            let why = format!("unknown query parameter '{name:.64}'; expected {known}");
+            return Err(malformed(why));
+        }
+        let value = decode(&value.replace('+', " "));
+        let value =
+            value.ok_or_else(|| malformed(format!("'{name:.64}' is not percent-encoded UTF-8")))?;
+        if all.insert(name.to_owned(), value).is_some() {
+            let why = format!("the '{name:.64}' parameter is repeated; send it once");
+            return Err(malformed(why));
+        }
+    }
+    Ok(all)
+}
+
+impl<'a> FileCall<'a> {
+    fn new(front: &'a Front, parts: &'a Parts, id: &Arc<str>, step: Step) -> Result<Self> {
+        let node = front.node()?;
+        node.group.takes_part()?;
+        let segment = |at: usize| parts.uri.path().split('/').nth(at).unwrap_or_default();
+        Ok(Self {
+            front,
+            parts,
+            files: node.files.clone().ok_or_else(Files::disabled)?,
+            rows: Rows {
+                gateway: front.file_gateway(),
+                env: front.0.env.clone(),
+                partition: crate::partition::parse(segment(3))?,
+                request_id: Some(id.clone()),
+            },
+            kind: segment(5).to_owned(),
+            id: segment(6).to_owned(),
+            parameters: parameters(parts, step.parameters())?,
+        })
+    }
+
+    async fn identify(&self) -> Result<Identity> {
+        let identity = self.front.identify(self.parts).await?;
+        identity.check_partition(self.front, &self.rows.partition)?;
+        Ok(identity)
+    }
+
+    fn header(&self, name: &HeaderName) -> Result<Option<&str>> {
+        let text = only(&self.parts.headers, name)?.map(HeaderValue::to_str);
+        text.transpose()
+            .map_err(|_| malformed(format!("header {name} is not printable ASCII")))
+    }
+
+    fn parameter(&self, name: &str) -> Option<&str> {
+        self.parameters.get(name).map(String::as_str)
+    }
+
+    fn number(&self, name: &str) -> Result<Option<u64>> {
+        let number = self.parameter(name).map(str::parse).transpose();
+        number.map_err(|_| malformed(format!("'{name}' must be a whole number")))
+    }
+
+    fn stall(&self) -> Duration {
+        Duration::from_millis(self.front.0.settings.watches.stall_ms)
+    }
+
+    fn path(&self) -> String {
+        grant::path(&self.rows.partition, &self.kind, &self.id)
+    }
+
+    async fn upload(&self, body: Body) -> HandlerResult {
+        let identity = self.identify().await?;
+        let who = Who::of(&identity.caller());
+        if self
+            .header(&header::CONTENT_ENCODING)?
+            .is_some_and(|one| one != "identity")
+        {
+            let detail = "an upload cannot have a Content-Encoding; send the file as it is";
+            return Err(
+                Problem::new(415, code::UNSUPPORTED_TYPE, "Unsupported type", detail).into(),
+            );
+        }
+        let key = self.header(&names::IDEMPOTENCY_KEY)?;
+        let key: Option<IdempotencyKey> = key.map(str::parse).transpose()?;
+        // Anonymous callers share one scope, so only unguessable keys keep their files apart.
+        let is_random =
+            |key: &IdempotencyKey| uuid::Uuid::try_parse(key.as_str().trim_matches('"')).is_ok();
+        if who.is_anonymous() && !key.as_ref().is_none_or(is_random) {
+            let why = "an anonymous caller's Idempotency-Key must be a random UUID";
+            return Err(malformed(why));
+        }
+        let mut upload = Upload::new(
+            &self.kind,
+            who,
+            self.parameter("name").unwrap_or_default(),
+            self.header(&header::CONTENT_TYPE)?.unwrap_or_default(),
+            self.parameter("fields").unwrap_or("{}"),
+        )?;
+        upload.length = self.number("size")?.or(body.size_hint().exact());
+        upload.key = key.map(|key| (identity.subject().to_owned(), key.as_str().to_owned()));
+        upload.quota = identity.quota().map(str::to_owned);
+        upload.stall = self.stall();
+        if self.parameter("check").is_some() {
+            if !body.is_end_stream() {
+                return Err(malformed(
+                    "a request with 'check' stores nothing; send no body",
+                ));
+            }
+            upload.check(&self.rows).await?;
+            return Ok(json(StatusCode::OK, "true"));
+        }
+        let body = body.into_data_stream().map_err(|why| why.to_string());
+        let uploaded = self.files.upload(&self.rows, &upload, body.boxed()).await?;
+        let mut response = json(StatusCode::OK, uploaded.row.body);
+        let headers = response.headers_mut();
+        set(headers, own::REPLAYED, uploaded.replayed);
+        headers.extend(
+            uploaded
+                .row
+                .revision
+                .map(|revision| (names::REVISION, revision)),
+        );
+        Ok(response)
+    }
+
+    async fn link(&self) -> HandlerResult {
+        let who = Who::of(&self.identify().await?.caller());
+        let lifetime_ms = self.number("expiresInMs")?;
+        let file = self.rows.open(&who, &self.kind, &self.id).await?;
+        let front = &self.front.0;
+        let is_open = file.public && (front.settings.users.anonymous || front.tokens.are_off());
+        let link = match (is_open, lifetime_ms) {
+            (true, None) => grant::Link {
+                path: self.path(),
+                expires_at: None,
+            },
+            _ => {
+                let lifetime_ms = lifetime_ms.unwrap_or(grant::DEFAULT_LIFETIME_MS);
+                self.files.link(&self.path(), &who, lifetime_ms)?
+            }
+        };
+        let link = serde_json::to_vec(&link).unwrap_or_default();
+        Ok(json(StatusCode::OK, link))
+    }
+
+    /// The caller of a download, and the name under which its open downloads are counted.
+    async fn reader(&self) -> Result<(Who, Option<String>)> {
+        if let Some(grant) = self.parameter("grant") {
+            let who = self.files.redeem(&self.path(), grant)?;
+            let quota = who.user_id();
+            return Ok((who, quota));
+        }
+        let identity = self.identify().await?;
+        let quota = identity.quota().map(str::to_owned);
+        Ok((Who::of(&identity.caller()), quota))
+    }
+
+    async fn download(&self) -> HandlerResult {
+        let (who, quota) = self.reader().await?;
+        let file = self.rows.open(&who, &self.kind, &self.id).await?;
+        let etag = file.etag();
+        let mut response = Response::new(Body::empty());
+        *response.headers_mut() = file.headers(self.parameter("download").is_some());
+        let is_current = |tag: &str| tag == "*" || tag.trim_start_matches("W/") == etag;
+        let known = self.parts.headers.get_all(header::IF_NONE_MATCH).iter();
+        let mut known = known
+            .flat_map(HeaderValue::to_str)
+            .flat_map(|list| list.split(','));
+        if known.any(|tag| is_current(tag.trim())) {
+            *response.status_mut() = StatusCode::NOT_MODIFIED;
+            return Ok(response);
+        }
+        let is_same = self
+            .header(&header::IF_RANGE)?
+            .is_none_or(|tag| tag == etag);
+        let range = match file.range(self.header(&header::RANGE)?.filter(|_| is_same)) {
+            Ok(range) => range,
+            Err(problem) => {
+                let id = self.rows.request_id.as_deref().unwrap_or_default();
+                let (mut response, all) = (respond(*problem, id), format!("bytes */{}", file.size));
+                set_text(response.headers_mut(), header::CONTENT_RANGE, &all);
+                return Ok(response);
+            }
+        };
+        if let Some(range) = &range {
+            *response.status_mut() = StatusCode::PARTIAL_CONTENT;
+            set(
+                response.headers_mut(),
+                header::CONTENT_RANGE,
+                file.content_range(range),
+            );
+        }
+        let range = range.unwrap_or(0..file.size);
+        set(
+            response.headers_mut(),
+            header::CONTENT_LENGTH,
+            range.end - range.start,
+        );
+        if self.parts.method != Method::HEAD {
+            let (rows, quota) = (&self.rows, quota.as_deref());
+            let bytes = self.files.download(rows, &file, range, quota, self.stall());
+            *response.body_mut() = Body::from_stream(bytes.await?.map_err(std::io::Error::other));
+        }
+        Ok(response)
+    }
+}
+
+impl Front {
+    fn file_gateway(&self) -> Gateway {
+        let front = self.clone();
+        Arc::new(move |request| actions::Gateway::call(&front, request))
+    }
+
+    pub(super) fn start_sweeps(&self, node: &Components) {
+        if let Some(files) = node.files.clone() {
+            let sweeps = files.keep_sweeping(self.file_gateway());
+            self.0.env.tasks.spawn("file sweep", sweeps);
+        }
+    }
+}
+
+/// The admin route that checks or sweeps the file store.
+pub(super) async fn maintain(State(front): State<Front>, request: Request) -> Response {
+    let gateway = front.file_gateway();
+    led(front, request, BODY, |node, bytes, _| async move {
+        let files = node.files.as_ref().ok_or_else(Files::disabled)?;
+        files.maintain(gateway, body::json(&bytes)?)
+    })
+    .await
+}
+
+pub(super) async fn set_quota(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let (node, call) = (front.node()?, body::json(&bytes)?);
+        node.cluster
+            .placements()
+            .set_file_quota(call, deadline)
+            .await
+    })
+    .await
+}

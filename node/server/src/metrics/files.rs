@@ -1,0 +1,27 @@
+//! The metrics of files.
+
+use prometheus::{IntCounter, Registry};
+
+use super::{counter, counters};
+
+#[derive(Debug, Clone)]
+pub(crate) struct FileMetrics {
+    pub uploaded_bytes: IntCounter,
+    pub downloaded_bytes: IntCounter,
+    pub store_errors: IntCounter,
+    pub sweep_failures: IntCounter,
+    pub missing: IntCounter,
+}
+
+impl FileMetrics {
+    pub(super) fn new(registry: &Registry) -> Self {
+        let bytes = counters(registry, "flower_file_bytes_total");
+        Self {
+            uploaded_bytes: bytes.with_label_values(&["upload"]),
+            downloaded_bytes: bytes.with_label_values(&["download"]),
+            store_errors: counter(registry, "flower_file_store_errors_total"),
+            sweep_failures: counter(registry, "flower_file_sweep_failures_total"),
+            missing: counter(registry, "flower_files_missing_total"),
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! Spec fields for the file store.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::backup::Store;
+
+/// Where the bytes of the application's files are kept.
+#[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Files {
+    /// The store. Several clusters may share it, and a restored cluster needs that of its source.
+    pub store: Store,
+    /// How long the bytes of a deleted file outlast the last state that has it, from 1h to 87600h.
+    #[serde(default = "Files::default_grace")]
+    #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
+    pub grace: String,
+}
+
+impl Files {
+    fn default_grace() -> String {
+        "24h".to_owned()
+    }
+}
