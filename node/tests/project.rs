@@ -134,6 +134,11 @@ fn every_better_auth_suite_passes() {
 }
 
 #[test]
+fn web_crypto_agrees_with_node() {
+    node_test("web-crypto.mjs");
+}
+
+#[test]
 fn text_search_agrees_with_a_model() {
     node_test("search.mjs");
 }

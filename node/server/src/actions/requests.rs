@@ -232,7 +232,9 @@ impl Context {
             }
             Request::File(request) => super::files::perform(&self, request).await,
             Request::Crypto(operation) => {
-                let work = move |_: &mut Isolates, _, _: &Deadline| operation.run();
+                let seed = rand::Rng::random(&mut *actions.random.lock());
+                let work =
+                    move |_: &mut Isolates, _, deadline: &Deadline| operation.run(seed, deadline);
                 return Ok(match on_thread(&self, Placement::Anywhere, work).await {
                     Ok((outcome, _)) => outcome,
                     Err(problem) => Err(exception(&problem)),

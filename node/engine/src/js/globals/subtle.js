@@ -1,114 +1,141 @@
-// The digest, HMAC and signature parts of crypto.subtle. The node does the computing.
+// crypto.subtle. It only converts arguments and results; the node validates them and computes, in
+// actions/crypto.rs.
 
 (/** @type {import("./tools").Tools} */ { hide, actions }) => {
   /** @typedef {import("./tools").Unchecked} Unchecked */
 
-  const HASHES = ["SHA-1", "SHA-256", "SHA-384", "SHA-512"];
-  const ALGORITHMS = ["HMAC", "RSASSA-PKCS1-v1_5", "RSA-PSS", "ECDSA", "Ed25519"];
+  /** Each method's parameters, by the names that the node knows. */
+  const METHODS = {
+    encrypt: "algorithm key data",
+    decrypt: "algorithm key data",
+    sign: "algorithm key data",
+    verify: "algorithm key signature data",
+    digest: "algorithm data",
+    generateKey: "algorithm extractable usages",
+    deriveKey: "algorithm key keyAlgorithm extractable usages",
+    deriveBits: "algorithm key length",
+    importKey: "format keyData keyAlgorithm extractable usages",
+    exportKey: "format subject",
+    wrapKey: "format subject key algorithm",
+    unwrapKey: "format data key algorithm keyAlgorithm extractable usages",
+  };
+  const NUMBERS = ["length", "tagLength", "saltLength", "iterations", "modulusLength"];
+  const BYTES = ["iv", "counter", "additionalData", "salt", "info", "publicExponent"];
+  const TOKEN = Symbol();
 
-  /** @type {(algorithm: Unchecked, known: string[]) => string} */
-  function nameOf(algorithm, known) {
-    const given = `${algorithm?.name ?? algorithm}`;
-    const name = known.find((one) => one.toUpperCase() === given.toUpperCase());
-    if (name !== undefined) return name;
-    throw new DOMException(`'${given}' is not supported here; use one of ${known.join(", ")}`, "NotSupportedError");
-  }
+  /** @type {(text: string) => Uint8Array} */
+  const bytesOf = (text) => /** @type {Unchecked} */ (Uint8Array).fromBase64(text);
 
-  /** @type {(data: unknown) => string} */
+  /** @type {(data: Unchecked) => string | undefined} */
   function base64(data) {
-    if (data instanceof ArrayBuffer) return base64(new Uint8Array(data));
-    if (!ArrayBuffer.isView(data)) throw new TypeError("expected bytes; convert a string with new TextEncoder().encode()");
-    return /** @type {Unchecked} */ (new Uint8Array(data.buffer, data.byteOffset, data.byteLength)).toBase64();
+    const isView = ArrayBuffer.isView(data);
+    if (!isView && !(data instanceof ArrayBuffer)) return undefined;
+    const buffer = /** @type {Unchecked} */ (isView ? data.buffer : data);
+    if (buffer.detached) return "";
+    return /** @type {Unchecked} */ (new Uint8Array(buffer, isView ? data.byteOffset : 0, data.byteLength)).toBase64();
   }
 
-  /** @type {(text: string) => ArrayBuffer} */
-  const buffer = (text) => /** @type {Unchecked} */ (Uint8Array).fromBase64(text).buffer;
-
-  /** @type {(operation: object) => Promise<Unchecked>} */
-  const compute = (operation) =>
-    actions.request({ op: "crypto", ...operation }).catch((error) => {
-      throw new DOMException(error.message, error.name);
-    });
-
-  /** @type {(key: unknown) => { format: string, data: Unchecked }} */
+  /** @type {(key: unknown) => object | undefined} */
   let materialOf;
 
   class CryptoKey {
     #material;
+    #algorithm;
+    #usages;
     static {
-      materialOf = (key) => {
-        if (!(key instanceof CryptoKey)) throw new TypeError("expected a CryptoKey from crypto.subtle.importKey()");
-        return key.#material;
-      };
+      materialOf = (key) => (typeof key === "object" && key !== null && #material in key ? key.#material : undefined);
     }
-    /**
-     * @param {{ format: string, data: unknown }} material
-     * @param {{ type: string, algorithm: Unchecked, extractable: boolean, usages: string[] }} properties
-     */
-    constructor(material, { type, algorithm, extractable, usages }) {
-      this.#material = material;
-      this.type = type;
-      this.algorithm = algorithm;
-      this.extractable = extractable;
-      this.usages = usages;
-      Object.freeze(this);
+    /** @param {Unchecked[]} args */
+    constructor(...args) {
+      if (args[0] !== TOKEN) throw new TypeError("Illegal constructor; use crypto.subtle.importKey() or generateKey()");
+      const { key, algorithm } = args[1];
+      if (algorithm.publicExponent) algorithm.publicExponent = bytesOf(algorithm.publicExponent);
+      this.#material = key;
+      this.#algorithm = algorithm;
+      this.#usages = [...key.usages];
+    }
+    get type() {
+      return this.#material.type;
+    }
+    get extractable() {
+      return this.#material.extractable;
+    }
+    get algorithm() {
+      return this.#algorithm;
+    }
+    get usages() {
+      return this.#usages;
     }
   }
 
-  /** @type {(usage: string, algorithm: Unchecked, key: CryptoKey, data: unknown) => object} */
-  function signing(usage, algorithm, key, data) {
-    const material = materialOf(key);
-    const { name, namedCurve, hash } = key.algorithm;
-    if (nameOf(algorithm, ALGORITHMS) !== name || !key.usages.includes(usage)) {
-      throw new DOMException(`the key is for ${name}, with the usages ${key.usages.join(", ")}`, "InvalidAccessError");
-    }
-    const digest = name === "ECDSA" ? nameOf(algorithm.hash, HASHES) : hash?.name;
-    const { saltLength } = algorithm;
-    return { method: usage, name, namedCurve, hash: digest, saltLength, key: material, data: base64(data) };
+  /**
+   * A member of the wrong type becomes null, which is an error only if the algorithm has that member.
+   * @param {Unchecked} given
+   */
+  function algorithmOf(given) {
+    if (Object(given) !== given) return { name: `${given}` };
+    /** @type {Record<string, unknown>} */
+    const members = {};
+    /** @type {(name: string, convert: (value: Unchecked) => unknown) => void} */
+    const add = (name, convert) => {
+      const value = given[name];
+      if (value !== undefined) members[name] = convert(value) ?? null;
+    };
+    add("name", String);
+    add("namedCurve", String);
+    add("hash", (hash) => (Object(hash) === hash ? hash.name?.toString() : `${hash}`));
+    add("public", materialOf);
+    for (const name of NUMBERS) add(name, (value) => Math.trunc(Number(value)));
+    for (const name of BYTES) add(name, base64);
+    return members;
   }
 
-  const subtle = {
-    /** @type {(algorithm: unknown, data: unknown) => Promise<ArrayBuffer>} */
-    async digest(algorithm, data) {
-      return buffer(await compute({ method: "digest", hash: nameOf(algorithm, HASHES), data: base64(data) }));
-    },
-    /** @type {(format: string, data: unknown, options: Unchecked, extractable: boolean, usages: string[]) => Promise<CryptoKey>} */
-    async importKey(format, data, options, extractable, usages) {
-      const name = nameOf(options, ALGORITHMS);
-      const hash = name === "HMAC" || name.startsWith("RSA") ? nameOf(options.hash, HASHES) : undefined;
-      const namedCurve = name === "ECDSA" ? nameOf(options.namedCurve, ["P-256", "P-384"]) : undefined;
-      const key = { format, data: format === "jwk" ? JSON.parse(JSON.stringify(data)) : base64(data) };
-      const { type, bits } = await compute({ method: "import", name, hash, namedCurve, key });
-      const size = name === "HMAC" ? { length: bits } : hash && { modulusLength: bits };
-      const algorithm = Object.freeze({ name, ...(hash && { hash: { name: hash } }), ...(namedCurve && { namedCurve }), ...size });
-      return new CryptoKey(key, { type, algorithm, extractable: !!extractable, usages: [...usages] });
-    },
-    /** @type {(options: Unchecked, extractable: boolean, usages: string[]) => Promise<CryptoKey>} */
-    async generateKey(options, extractable, usages) {
-      nameOf(options, ["HMAC"]);
-      const bits = options.length ?? (HASHES.indexOf(nameOf(options.hash, HASHES)) < 2 ? 512 : 1024);
-      return subtle.importKey("raw", crypto.getRandomValues(new Uint8Array(bits / 8)), options, extractable, usages);
-    },
-    /** @type {(format: string, key: CryptoKey) => Promise<unknown>} */
-    async exportKey(format, key) {
-      const material = materialOf(key);
-      if (!key.extractable) throw new DOMException("the key is not extractable", "InvalidAccessError");
-      if (format !== material.format) {
-        throw new DOMException(`this key can be exported only as ${material.format}`, "NotSupportedError");
-      }
-      return format === "jwk" ? structuredClone(material.data) : buffer(material.data);
-    },
-    /** @type {(algorithm: unknown, key: CryptoKey, data: unknown) => Promise<ArrayBuffer>} */
-    async sign(algorithm, key, data) {
-      return buffer(await compute(signing("sign", algorithm, key, data)));
-    },
-    /** @type {(algorithm: unknown, key: CryptoKey, signature: unknown, data: unknown) => Promise<boolean>} */
-    async verify(algorithm, key, signature, data) {
-      return compute({ ...signing("verify", algorithm, key, data), signature: base64(signature) });
-    },
-  };
+  /** @type {(why: string) => never} */
+  function refuse(why) {
+    throw new TypeError(why);
+  }
 
-  hide(CryptoKey.prototype, Symbol.toStringTag, "CryptoKey");
-  hide(globalThis, "CryptoKey", CryptoKey);
-  hide(crypto, "subtle", subtle);
+  /** @type {(name: string, value: Unchecked, format: unknown) => [string, unknown]} */
+  function argument(name, value, format) {
+    if (name === "algorithm" || name === "keyAlgorithm") return [name, algorithmOf(value)];
+    if (name === "key" || name === "subject") return [name, materialOf(value) ?? refuse("expected a CryptoKey")];
+    if (name === "format") return [name, `${value}`];
+    if (name === "extractable") return [name, Boolean(value)];
+    if (name === "usages") return [name, Object(value) === value ? [...value].map(String) : refuse("the usages must be an array")];
+    if (name === "length") return [name, value === undefined || value === null ? null : value >>> 0];
+    const bytes = base64(value);
+    if (name === "keyData" && format === "jwk") {
+      if (bytes !== undefined || Object(value) !== value) refuse("the format 'jwk' takes an object");
+      return ["data", JSON.stringify(value)];
+    }
+    return [name === "keyData" ? "data" : name, bytes ?? refuse("expected bytes; convert a string with new TextEncoder().encode()")];
+  }
+
+  /** @type {(method: string, parameters: string, args: unknown[]) => Promise<unknown>} */
+  async function call(method, parameters, args) {
+    const names = parameters.split(" ");
+    if (args.length < names.length && method !== "deriveBits") refuse(`crypto.subtle.${method}() takes ${names.length} arguments`);
+    const operation = Object.fromEntries(names.map((name, at) => argument(name, args[at], `${names[0] === "format" && args[0]}`)));
+    const result = await actions.request({ op: "crypto", method, ...operation }).catch(({ name, message }) => {
+      throw name === "TypeError" ? new TypeError(message) : new DOMException(message, name);
+    });
+    if (typeof result === "string") return bytesOf(result).buffer;
+    if (result.warning) console.warn(result.warning);
+    if (result.key) return new CryptoKey(TOKEN, result);
+    return result.publicKey ? { privateKey: new CryptoKey(TOKEN, result.privateKey), publicKey: new CryptoKey(TOKEN, result.publicKey) } : result;
+  }
+
+  class SubtleCrypto {
+    constructor() {
+      refuse("Illegal constructor; use crypto.subtle");
+    }
+  }
+  for (const [method, parameters] of Object.entries(METHODS)) {
+    hide(SubtleCrypto.prototype, method, (/** @type {unknown[]} */ ...args) => call(method, parameters, args));
+  }
+  for (const type of [CryptoKey, SubtleCrypto]) {
+    hide(type.prototype, Symbol.toStringTag, type.name);
+    hide(globalThis, type.name, type);
+  }
+  hide(crypto, "subtle", Object.create(SubtleCrypto.prototype));
 };
