@@ -63,6 +63,11 @@ fn endpoints_stream_in_both_directions() {
 }
 
 #[test]
+fn model_and_storage_libraries_work_unchanged() {
+    node_test("web-libraries.mjs");
+}
+
+#[test]
 fn retries_keep_steps_and_report_different_arguments() {
     node_test("retries.mjs");
 }

@@ -3,6 +3,7 @@
 
 mod database;
 mod decoders;
+mod forms;
 mod values;
 
 /// Code under test, with valid inputs to start from.
@@ -16,9 +17,10 @@ pub struct Target {
 }
 
 /// Every target.
-pub const TARGETS: [Target; 9] = [
+pub const TARGETS: [Target; 10] = [
     values::ARGUMENTS,
     values::RESULTS,
+    forms::FORM,
     decoders::RECORDS,
     decoders::LOG,
     decoders::SNAPSHOT,

@@ -213,7 +213,10 @@ impl Actions {
             problem = abort => Err(problem.into()),
             () = group.env.tasks.stopping() => Err(stopping().into()),
         };
-        let result = result.map_err(|failed| link.explain(failed));
+        let result = result.map_err(|failed| match call.endpoint {
+            true => link.explain(failed),
+            false => failed,
+        });
         let problem = match &result {
             Err(failed) => Some((*failed.problem).clone()),
             Ok(response) => call

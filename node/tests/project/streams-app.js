@@ -67,7 +67,8 @@ export const endless = endpoint(slow, (ctx) => {
 /** Each chunk takes a twentieth of the gas that the test allows. */
 export const laborious = endpoint(slow, () => {
   let count = 0;
-  const pull = (controller) => {
+  const pull = async (controller) => {
+    await new Promise((resolve) => setTimeout(resolve));
     for (let n = 0; n < 250_000; n++);
     if (++count > 60) controller.close();
     else controller.enqueue(encode("."));

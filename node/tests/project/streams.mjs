@@ -151,9 +151,12 @@ await test("two groups", async (t) => {
       assert.equal(await (await fetch(`${base}/forward?from=sink`, { method: "POST", body: "x".repeat(3 * MIB) })).text(), `${3 * MIB}`);
       assert.equal(service.received("/sink").at(-1).body.length, 3 * MIB);
       assert.equal((await fetch(`${base}/refuse`, { method: "POST", body: "unread" })).status, 401);
-      for (const init of [streamed([...chunks, ...chunks.slice(7)]), { method: "POST", body: Buffer.alloc(13 * MIB) }]) {
-        const { status, detail } = await (await fetch(`${base}/count`, init)).json();
+      for (const headers of [{}, { "content-length": 13 * MIB }]) {
+        const request = httpRequest(`${base}/count`, { method: "POST", headers }).on("error", () => {});
+        request.write(Buffer.alloc(headers["content-length"] ? 1 : 12 * MIB + 1));
+        const { status, detail } = JSON.parse(await text((await once(request, "response"))[0]));
         assert.deepEqual([status, detail.includes("maxBodyBytes")], [413, true]);
+        request.destroy();
       }
       assert.equal((await fetch(`${base.replace("far", "nobody")}/count`, streamed(["x"]))).status, 404);
     }
@@ -172,7 +175,9 @@ await test("two groups", async (t) => {
       await eventually(async () => assert.match(await (await fetch(`${far.adminUrl}/metrics`)).text(), /^flower_actions_running\S* 1/m));
       cut.destroy();
     }
-    await eventually(() => assert.equal(dev.log().match(/TypeError: the request body is incomplete/g)?.length, 2));
+    const failures = () => dev.flower(`logs --failed --no-follow --admin-url ${far.adminUrl}`);
+    await eventually(async () => assert.equal((await failures()).match(/TypeError: the request body is incomplete/g)?.length, 2));
+    assert.match(await failures(), /client-disconnected/);
   });
 
   await t.test("fetch sends a stream, and never completes one that fails", async () => {

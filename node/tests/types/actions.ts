@@ -85,3 +85,13 @@ db.action("hook");
 // @ts-expect-error: charge is not a mutation.
 db.mutate("charge", { cents: 1 });
 db.work("mail", ({ partition, body }) => partition.concat(body.to), { allPartitions: true });
+
+export const mounted = endpoint({ path: "/teams/{partition}/api", maxBodyBytes: 1_000 }, async (ctx, request) => {
+  const where: [string | null, string, string | null] = [ctx.clientAddress, ctx.baseUrl, ctx.publicUrl];
+  const read = query(() => 1);
+  ctx.waitUntil(ctx.query(read, {}, { as: await ctx.authenticate(request) }));
+  await ctx.query(read, {}, { as: { id: "key", claims: { role: "reader" } } });
+  // @ts-expect-error: a user has an id
+  await ctx.query(read, {}, { as: "ann" });
+  return Response.json(where);
+});

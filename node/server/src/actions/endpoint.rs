@@ -24,6 +24,8 @@ use super::{
 };
 use crate::env::ResponseBody;
 
+/// Error code, for the logs: an endpoint threw after its client had left.
+const DISCONNECTED: &str = "client-disconnected";
 const MAX_HEAD_BYTES: usize = 32 << 10;
 /// A streamed body is copied in slices of this size, so that a slow client holds little.
 const SLICE_BYTES: usize = 32 << 10;
@@ -74,8 +76,9 @@ impl Link {
     pub fn take_upload(&self, limit: u64) -> Option<Source> {
         let Source { chunks, length } = self.transport.lock().upload.take()?;
         let (exceeded, mut received) = (self.exceeded.clone(), 0);
+        let disconnected = self.disconnected.clone();
         let chunks = chunks.map(move |chunk| {
-            let chunk = chunk?;
+            let chunk = chunk.inspect_err(|_| disconnected.cancel())?;
             received += chunk.len() as u64;
             match received > limit {
                 true => Err(upload_too_large(*exceeded.get_or_init(|| limit)).detail),
@@ -88,12 +91,17 @@ impl Link {
         })
     }
 
-    /// Blames the client for the failure of an endpoint whose request was too large.
-    pub fn explain(&self, failed: Failed) -> Failed {
-        match self.exceeded.get() {
-            Some(limit) => upload_too_large(*limit).into(),
-            None => failed,
+    /// Blames the client for the exception of an endpoint if it has left or has sent too much, so
+    /// that no client can raise the rate of server errors.
+    pub fn explain(&self, mut failed: Failed) -> Failed {
+        if let Some(limit) = self.exceeded.get() {
+            failed.problem = upload_too_large(*limit);
+            failed.thrown = None;
+        } else if self.disconnected.is_cancelled() && failed.problem.code == code::INTERNAL {
+            let detail = "the client left before the request and its response were complete";
+            *failed.problem = Problem::new(499, DISCONNECTED, "Client disconnected", detail);
         }
+        failed
     }
 }
 
@@ -194,7 +202,7 @@ async fn relay(
     writer: &Writer,
     stall_timeout: Duration,
 ) -> Result<bool, String> {
-    let reserve = |bytes| context.memory.reserve_now(bytes).map_err(|why| why.detail);
+    let mut left = source.length;
     let mut chunks = match source.length {
         Some(length) => source.with_length(length).chunks,
         None => source.chunks,
@@ -208,19 +216,16 @@ async fn relay(
         let Some(chunk) = chunk.transpose()? else {
             return Ok(true);
         };
-        let _memory = reserve(chunk.len())?;
+        left = left.map(|left| left - chunk.len() as u64);
+        let reserved = context.memory.reserve_now(chunk.len());
+        let _memory = reserved.map_err(|why| why.detail)?;
         for slice in chunk.chunks(SLICE_BYTES) {
-            let write = writer.write(Bytes::copy_from_slice(slice), reserve(slice.len())?);
-            match context
-                .actions
-                .node
-                .group
-                .env
-                .within(stall_timeout, write)
-                .await
-            {
+            writer.write(Bytes::copy_from_slice(slice), &context.memory)?;
+            let env = &context.actions.node.group.env;
+            match env.within(stall_timeout, writer.room()).await {
                 Some(true) => {}
-                Some(false) => return Ok(false),
+                // A client that has counted the last byte need not wait for the end.
+                Some(false) => return Ok(left == Some(0)),
                 None => {
                     context.warn("its response was aborted, because the client stopped reading");
                     return Ok(false);

@@ -152,8 +152,9 @@ fn redirect(request: &mut Outgoing, status: StatusCode, to: Url) {
     if becomes_get {
         request.method = Method::GET;
         request.body = Some(RequestBody::Whole(Bytes::new()));
-        request.headers.remove(header::CONTENT_LENGTH);
-        request.headers.remove(header::CONTENT_TYPE);
+        for name in ["encoding", "language", "length", "location", "type"] {
+            request.headers.remove(format!("content-{name}"));
+        }
     }
     if to.origin() != request.url.origin() {
         for name in [

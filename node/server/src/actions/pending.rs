@@ -19,6 +19,7 @@ use sha2::{Digest, Sha256};
 use super::{
     calls,
     requests::{Context, Outcome, Request},
+    streams::Write,
 };
 use crate::env::{Fut, Mono};
 
@@ -80,7 +81,9 @@ impl Pending {
 
     /// Starts new requests and cancels others.
     pub fn update(&mut self, requests: Vec<Value>, cancelled: &[u64]) -> Result<(), Failed> {
-        let is_counted = |request: &&Value| request["op"] != "sleep" && request["op"] != "stream";
+        let is_counted = |request: &&Value| {
+            !matches!(request["op"].as_str(), Some("sleep" | "stream" | "write"))
+        };
         self.has_started |= !requests.is_empty();
         self.count += requests.iter().filter(is_counted).count();
         if self.count > MAX_REQUESTS {
@@ -94,6 +97,10 @@ impl Pending {
             if request["op"] == "sleep" {
                 let delay = Duration::from_millis(request["ms"].as_u64().unwrap_or_default());
                 self.timers.insert((now + delay, id));
+            } else if request["op"] == "write" {
+                let write: Write =
+                    serde_json::from_value(request).map_err(|why| self.broken(why.to_string()))?;
+                write.apply(&self.context);
             } else {
                 self.start(id, request)?;
             }

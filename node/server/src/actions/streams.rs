@@ -8,7 +8,7 @@ mod source;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use futures::{FutureExt, StreamExt, TryStreamExt, stream};
+use futures::{FutureExt, StreamExt, TryStreamExt, future::OptionFuture, stream};
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -41,19 +41,24 @@ pub(super) enum Operation {
     Discard {
         stream: u64,
     },
-    /// Returns false if the reader is gone.
-    Write {
+    /// Waits for room in a pipe, and returns false if its reader is gone.
+    Room {
         pipe: u64,
-        body: WireBody,
-    },
-    End {
-        pipe: u64,
-        error: Option<String>,
     },
     /// Returns once the reader is gone.
     Closed {
         pipe: u64,
     },
+}
+
+/// Writes to a pipe or ends it, at once. It has no response, which would cost the action a step.
+#[derive(Deserialize)]
+pub(super) struct Write {
+    pipe: u64,
+    body: Option<WireBody>,
+    #[serde(default)]
+    end: bool,
+    error: Option<String>,
 }
 
 /// The sources and pipes of an action, by number.
@@ -130,6 +135,20 @@ impl Streams {
     }
 }
 
+impl Write {
+    pub fn apply(self, context: &Context) {
+        let Some(writer) = context.streams.writer(self.pipe) else {
+            return;
+        };
+        let bytes = self.body.and_then(WireBody::into_whole);
+        let written = bytes.map_or(Ok(()), |bytes| writer.write(bytes, &context.memory));
+        if self.end || written.is_err() {
+            context.streams.0.lock().pipe(self.pipe).0 = None;
+            writer.finish(written.and(self.error.map_or(Ok(()), Err)));
+        }
+    }
+}
+
 impl Operation {
     pub async fn run(self, context: &Context) -> Outcome {
         let outcome = self.perform(context).await;
@@ -145,21 +164,13 @@ impl Operation {
                 return Ok(json!(WireBody::of(&collect(context, source).await?)));
             }
             Self::Discard { stream } => streams.discard(stream),
-            Self::Write { pipe, body } => {
-                let bytes = body.into_whole().unwrap_or_default();
-                let memory = context.memory.reserve_now(bytes.len());
-                let memory = memory.map_err(|problem| problem.detail)?;
-                let writer = streams.writer(pipe).ok_or_else(already_read)?;
-                return Ok(writer.write(bytes, memory).await.into());
-            }
-            Self::End { pipe, error } => {
-                if let Some(writer) = streams.0.lock().pipe(pipe).0.take() {
-                    writer.finish(error.map_or(Ok(()), Err));
-                }
+            Self::Room { pipe } => {
+                let room = streams.writer(pipe).map(|writer| writer.room());
+                return Ok(OptionFuture::from(room).await.unwrap_or(false).into());
             }
             Self::Closed { pipe } => {
                 let closed = streams.writer(pipe).map(|writer| writer.closed());
-                futures::future::OptionFuture::from(closed).await;
+                OptionFuture::from(closed).await;
             }
         }
         Ok(Value::Null)

@@ -80,19 +80,19 @@
       const { pipes } = actions;
       const what = { op: "decompress", format: choice(format, ["gzip", "deflate", "deflate-raw"], "the format") };
       const pipe = pipes.open();
-      const output = actions.request({ ...what, body: { pipe } }).then(({ stream }) => stream);
+      const output = actions.request({ ...what, body: { pipe: pipe.number } }).then(({ stream }) => stream);
       const failure = new AbortController();
       const writable = new WritableStream({
         async write(chunk) {
           try {
-            if (await pipes.write(pipe, binary(chunk))) return;
+            if (await pipe.write(binary(chunk))) return;
           } catch (error) {
             failure.abort(error);
             throw error;
           }
           throw new TypeError("the compressed data is invalid, or its reader has cancelled");
         },
-        close: () => pipes.end(pipe),
+        close: () => pipe.end(),
         abort: (reason) => failure.abort(reason),
       });
       super({ readable: pipes.fromNode(output, failure.signal), writable });

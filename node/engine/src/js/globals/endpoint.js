@@ -6,11 +6,11 @@
   actions.serve = async (handler, context, input) => {
     const client = new AbortController();
     const disconnect = () => client.abort(new DOMException("the client has disconnected", "AbortError"));
-    /** @type {Promise<unknown> | undefined} */
-    let watching;
+    let isWatched = false;
     // Only an endpoint that looks at the signal waits for it.
     function getSignal() {
-      watching ??= actions.request({ op: "disconnect" }).then(disconnect);
+      if (!isWatched) actions.request({ op: "disconnect" }).then(disconnect);
+      isWatched = true;
       return client.signal;
     }
     /** @type {Promise<unknown>[]} */

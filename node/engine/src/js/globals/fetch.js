@@ -5,7 +5,7 @@
   /** @typedef {import("./tools").Content} Content */
 
   const { bodies } = actions;
-  const { choice, expose, need, options: optionsOf } = actions.interfaces;
+  const { choice, expose, need, options: optionsOf, overridable } = actions.interfaces;
   const NO_BODY = [204, 205, 304];
   /** The options of a request with a fixed set of values. The first is the default. */
   const CHOICES = Object.entries({
@@ -231,9 +231,22 @@
     return /** @type {Unchecked} */ (new Response(INTERNAL, { ...RESPONSE_DEFAULTS, ...fields, headers: new Headers(headers), content }));
   }
 
+  /** @type {(from: URL, policy: string, to: URL) => string} */
+  function refererOf(from, policy, to) {
+    const [isSame, isDowngrade] = [from.origin === to.origin, from.protocol === "https:" && to.protocol !== "https:"];
+    const [full, origin] = [`${from.origin}${from.pathname}${from.search}`, `${from.origin}/`];
+    if (policy === "no-referrer" || (isDowngrade && /^$|^strict|downgrade/.test(policy))) return "";
+    if (policy === "same-origin") return isSame ? full : "";
+    if (policy === "origin" || policy === "strict-origin") return origin;
+    return isSame || /^unsafe|downgrade/.test(policy) ? full : origin;
+  }
+
   /** @type {(input: unknown, init?: unknown) => Promise<unknown>} */
   async function fetch(input, init = undefined) {
-    const { method, url, redirect, integrity, headers, content, getSignal } = stateOf(new Request(input, init));
+    const { method, url, redirect, integrity, headers, content, getSignal, referrer, referrerPolicy } = stateOf(new Request(input, init));
+    if (!/^https?:/.test(url)) throw new TypeError(`fetch supports http and https URLs, not ${url.split(":")[0]}`);
+    const referer = /^https?:/i.test(referrer) && refererOf(new URL(referrer), referrerPolicy, new URL(url));
+    if (referer && !headers.has("referer")) headers.set("referer", referer);
     const [what, signal] = [{ op: "fetch", method, url, redirect, integrity, headers: [...headers] }, getSignal?.()];
     /** @param {import("./tools").WireBody} body */
     const request = (body) =>
@@ -248,7 +261,7 @@
       signal.addEventListener("abort", discard);
     }
     const isEmpty = method === "HEAD" || NO_BODY.includes(received.status);
-    const body = received.body ?? (isEmpty ? null : { text: "" });
+    const body = isEmpty ? null : (received.body ?? { text: "" });
     return responseFrom({ ...received, type: "basic", url: received.url.split("#")[0], body }, { signal });
   }
 
@@ -260,6 +273,7 @@
   };
   actions.contentOf = (message) => stateOf(message).content;
 
+  overridable(Message);
   expose(Request, Response);
   hide(globalThis, "fetch", fetch);
 };

@@ -1,6 +1,6 @@
 // The conventions of Web IDL that the classes of actions share.
 
-(/** @type {import("./tools").Tools} */ { hide, actions }) => {
+(/** @type {import("./tools").Tools} */ { hide, heritable, actions }) => {
   /** @typedef {import("./tools").Unchecked} Unchecked */
 
   const { defineProperty, getOwnPropertyNames, getPrototypeOf } = Object;
@@ -11,14 +11,21 @@
     if (given.length < count) throw new TypeError(`${method}() takes ${count === 1 ? "an argument" : `${count} arguments`}`);
   }
 
+  /** @type {import("./tools").Interfaces["overridable"]} */
+  function overridable({ prototype }) {
+    for (const key of Reflect.ownKeys(prototype)) if (key !== Symbol.toStringTag) heritable(prototype, key);
+  }
+
   actions.interfaces = {
     need,
+    overridable,
     expose(...types) {
       for (const type of types) {
         for (const key of getOwnPropertyNames(type.prototype)) {
           if (key !== "constructor") defineProperty(type.prototype, key, { enumerable: true });
         }
         defineProperty(type.prototype, Symbol.toStringTag, { value: type.name, configurable: true });
+        overridable(type);
         hide(globalThis, type.name, type);
       }
     },

@@ -44,7 +44,12 @@
     waiting.delete(id);
     done?.(value, error);
   };
+  /** @type {(() => void)[]} */
+  const deferred = [];
+  actions.defer = (run) => void deferred.push(run);
+  actions.notify = (what) => void outbox.requests.push(what);
   actions.take = () => {
+    for (const run of deferred.splice(0)) run();
     const taken = outbox;
     outbox = { requests: [], cancelled: [] };
     return taken;

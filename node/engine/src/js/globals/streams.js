@@ -6,8 +6,13 @@
 
   /** The most bytes in one write to the node, and in one chunk of a body that is in the heap. */
   const CHUNK_BYTES = 64 << 10;
+  /** Counted for each chunk, so that a producer of tiny ones also waits now and then. */
+  const CHUNK_OVERHEAD = 256;
 
-  for (const [name, type] of Object.entries(actions.streams)) hide(globalThis, name, type);
+  for (const [name, type] of Object.entries(actions.streams)) {
+    actions.interfaces.overridable(type);
+    hide(globalThis, name, type);
+  }
 
   /** @type {(method: string, fields: object, signal?: AbortSignal) => Promise<Unchecked>} */
   const call = (method, fields, signal) => actions.request({ op: "stream", method, ...fields }, signal);
@@ -20,21 +25,43 @@
     controller.byobRequest?.respond(0);
   }
 
-  /** @type {(pipe: number, bytes: Uint8Array, signal?: AbortSignal) => Promise<boolean>} */
-  async function write(pipe, bytes, signal) {
-    // The producer may reuse its buffer while a long chunk is being written.
-    const whole = bytes.length > CHUNK_BYTES ? bytes.slice() : bytes;
-    for (let at = 0; at < whole.length; at += CHUNK_BYTES) {
-      const base64 = /** @type {Unchecked} */ (whole.subarray(at, at + CHUNK_BYTES)).toBase64();
-      if (!(await call("write", { pipe, body: { base64 } }, signal))) return false;
+  /** The chunks that an action writes about one event reach the node together. */
+  class Pipe {
+    number = ++lastPipe;
+    /** @type {Uint8Array[]} */
+    #chunks = [];
+    /** What has been written since the node last had room. */
+    #bytes = 0;
+
+    /** @param {object} [fields] */
+    #flush(fields) {
+      if (this.#chunks.length === 0 && !fields) return;
+      const base64 = /** @type {Unchecked} */ (actions.interfaces.concat(this.#chunks.splice(0))).toBase64();
+      actions.notify({ op: "write", pipe: this.number, body: base64 ? { base64 } : null, ...fields });
     }
-    return true;
+    /** @type {import("./tools").Pipe["write"]} */
+    async write(bytes, signal) {
+      // The producer may reuse its buffer.
+      const copy = new Uint8Array(bytes);
+      for (let at = 0; at === 0 || at < copy.length; at += CHUNK_BYTES) {
+        const chunk = copy.subarray(at, at + CHUNK_BYTES);
+        if (this.#chunks.push(chunk) === 1) actions.defer(() => this.#flush());
+        this.#bytes += chunk.length + CHUNK_OVERHEAD;
+        if (this.#bytes < CHUNK_BYTES) continue;
+        this.#flush();
+        this.#bytes = 0;
+        if (!(await call("room", { pipe: this.number }, signal))) return false;
+      }
+      return true;
+    }
+    /** @param {string} [error] */
+    end(error) {
+      this.#flush({ end: true, error });
+    }
   }
 
   actions.pipes = {
-    open: () => ++lastPipe,
-    write,
-    end: (pipe, error) => call("end", { pipe, error }),
+    open: () => new Pipe(),
 
     fromBytes(load) {
       /** @type {Uint8Array | undefined} */
@@ -75,7 +102,7 @@
     },
 
     async pump(stream, send) {
-      const [reader, pipe, stopped] = [stream.getReader(), ++lastPipe, new AbortController()];
+      const [reader, pipe, stopped] = [stream.getReader(), new Pipe(), new AbortController()];
       /** @type {Promise<void> | undefined} */
       let cancelling;
       /** @param {unknown} reason */
@@ -84,26 +111,26 @@
         stopped.abort();
         cancelling = reader.cancel(reason).catch(() => {});
       }
-      send({ pipe }).catch(stop);
-      call("closed", { pipe }, stopped.signal).then(() => stop(readerGone()), () => {});
+      send({ pipe: pipe.number }).catch(stop);
+      call("closed", { pipe: pipe.number }, stopped.signal).then(() => stop(readerGone()), () => {});
       try {
         for (let next = await reader.read(); !next.done; next = await reader.read()) {
           if (!(next.value instanceof Uint8Array)) {
             throw new TypeError("the chunks of a body must be Uint8Arrays; pipe text through a TextEncoderStream");
           }
-          if (!(await write(pipe, next.value, stopped.signal))) stop(readerGone());
+          if (!(await pipe.write(next.value, stopped.signal))) stop(readerGone());
         }
       } catch (error) {
         if (!cancelling) {
           stop(error);
-          // Not awaited, so that the caller learns of this error before the node reports its own.
-          call("end", { pipe, error: "the stream of the body failed" });
+          pipe.end("the stream of the body failed");
           throw error;
         }
       }
       // A cancelled stream also reads as done, and must not pass for a complete one.
       stopped.abort();
-      await Promise.all([call("end", { pipe, error: cancelling && "the body was cancelled" }), cancelling]);
+      pipe.end(cancelling && "the body was cancelled");
+      await cancelling;
     },
   };
 };

@@ -13,7 +13,7 @@ export interface Tools {
   /** Wraps a method, keeping its name and length. */
   replace(object: object, key: string, wrap: (original: Method) => Method): void;
   /** Lets objects that inherit a frozen property assign their own. */
-  heritable(object: object, key: string): void;
+  heritable(object: object, key: PropertyKey): void;
   /** Records a nondeterministic read; throws in a derived value. */
   note(what: string): void;
   /** Prototypes whose `length` getter the generic array methods can trust. */
@@ -66,11 +66,15 @@ export interface Bodies {
   send(content: Content | null, request: (wire: WireBody) => Promise<Unchecked>): { result: Promise<Unchecked>; sent?: Promise<void> };
 }
 
+export interface Pipe {
+  readonly number: number;
+  /** Waits if the reader is behind. Resolves to false if that has found it gone. */
+  write(bytes: Uint8Array, signal?: AbortSignal): Promise<boolean>;
+  end(error?: string): void;
+}
+
 export interface Pipes {
-  open(): number;
-  /** Resolves to false if the reader is gone. */
-  write(pipe: number, bytes: Uint8Array): Promise<boolean>;
-  end(pipe: number, error?: string): Promise<void>;
+  open(): Pipe;
   /** Writes a stream to a new pipe, which `send` hands to the node. */
   pump(stream: ReadableStream, send: (wire: WireBody) => Promise<unknown>): Promise<void>;
   fromBytes(load: () => Uint8Array): ReadableStream;
@@ -81,6 +85,8 @@ export interface Pipes {
 export interface Interfaces {
   /** Makes classes global, with their tags and enumerable members. */
   expose(...types: { name: string; prototype: object }[]): void;
+  /** Lets instances assign their own methods, as libraries do, although the prototype is frozen. */
+  overridable(type: { prototype: object }): void;
   /** Gives a class `entries`, `keys`, `values` and `forEach`. */
   iterable(type: { name: string; prototype: object }, pairsOf: (owner: unknown) => [string, unknown][]): void;
   /** Throws if there are too few arguments. */
@@ -129,6 +135,10 @@ export interface Actions {
   guarded(callback: () => void): void;
   /** Asks the node to do something. The promise rejects with a `WireError`, or the signal's reason. */
   request(what: object, signal?: AbortSignal | null): Promise<Unchecked>;
+  /** Sends a request that has no response. */
+  notify(what: object): void;
+  /** Runs a function once the action has nothing more to do about the current event. */
+  defer(run: () => void): void;
   /** Starts accepting requests. `fail` receives the exceptions of timers and listeners. */
   open(fail: (error: unknown) => void): void;
   settle(id: number, value: unknown, error: WireError | undefined): void;
@@ -136,7 +146,7 @@ export interface Actions {
   take(): { requests: object[]; cancelled: number[] };
   // Only in isolates that have streams.
   /** The exports of web-streams-polyfill. */
-  streams: Record<string, unknown>;
+  streams: Record<string, { prototype: object }>;
   pipes: Pipes;
   blobBytes(blob: unknown): Uint8Array<ArrayBuffer>;
   forms: {

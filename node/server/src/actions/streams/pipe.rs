@@ -4,15 +4,25 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use futures::{StreamExt, stream};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use crate::{actions::memory::Reservation, env::ResponseBody};
+use crate::{
+    actions::memory::{Account, Reservation},
+    env::ResponseBody,
+};
+
+/// A pipe has room while it holds less than this.
+const CAPACITY_BYTES: usize = 32 << 10;
+/// The memory that a chunk takes besides its bytes.
+const CHUNK_OVERHEAD: usize = 256;
 
 /// The writing end.
 #[derive(Clone)]
 pub(in crate::actions) struct Writer {
-    sender: mpsc::Sender<Bytes>,
+    sender: mpsc::UnboundedSender<Bytes>,
+    /// The memory of the chunks that the reader has not taken.
+    queued: watch::Sender<usize>,
     end: Arc<OnceLock<Result<(), String>>>,
     closed: CancellationToken,
 }
@@ -29,11 +39,11 @@ impl AsRef<[u8]> for Chunk {
     }
 }
 
-/// A pipe that holds one chunk.
 pub(in crate::actions) fn pipe() -> (Writer, ResponseBody) {
-    let (sender, mut receiver) = mpsc::channel(1);
+    let (sender, mut receiver) = mpsc::unbounded_channel();
     let writer = Writer {
         sender,
+        queued: watch::Sender::new(0),
         end: Arc::default(),
         closed: CancellationToken::new(),
     };
@@ -43,19 +53,39 @@ pub(in crate::actions) fn pipe() -> (Writer, ResponseBody) {
         let unfinished = || Err("the action ended before the body was complete".to_owned());
         end.get().cloned().unwrap_or_else(unfinished).err().map(Err)
     });
-    let chunks = stream::poll_fn(move |cx| receiver.poll_recv(cx)).map(Ok);
+    let queued = writer.queued.clone();
+    let chunks = stream::poll_fn(move |cx| receiver.poll_recv(cx)).map(move |chunk: Bytes| {
+        queued.send_modify(|bytes| *bytes -= chunk.len() + CHUNK_OVERHEAD);
+        Ok(chunk)
+    });
     let reader = chunks.chain(last.filter_map(std::future::ready));
     (writer, reader.boxed())
 }
 
 impl Writer {
-    /// Waits for room, and returns false if the reader is gone.
-    pub async fn write(&self, bytes: Bytes, memory: Reservation) -> bool {
-        let chunk = Bytes::from_owner(Chunk {
-            bytes,
-            _memory: memory,
-        });
-        self.sender.send(chunk).await.is_ok()
+    /// Adds a chunk without waiting, so that chunks keep their order. Fails if there is no memory.
+    pub fn write(&self, bytes: Bytes, memory: &Account) -> Result<(), String> {
+        let size = bytes.len() + CHUNK_OVERHEAD;
+        let _memory = memory.reserve_now(size).map_err(|why| why.detail)?;
+        self.queued.send_modify(|queued| *queued += size);
+        // If the reader is gone, `room` says so.
+        drop(
+            self.sender
+                .send(Bytes::from_owner(Chunk { bytes, _memory })),
+        );
+        Ok(())
+    }
+
+    /// Waits until the reader has taken most chunks; false if it is gone.
+    pub fn room(&self) -> impl Future<Output = bool> + use<> {
+        let (mut queued, closed) = (self.queued.subscribe(), self.closed());
+        async move {
+            tokio::select! {
+                biased;
+                () = closed => false,
+                room = queued.wait_for(|bytes| *bytes < CAPACITY_BYTES) => room.is_ok(),
+            }
+        }
     }
 
     pub fn finish(self, result: Result<(), String>) {
