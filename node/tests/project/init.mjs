@@ -18,9 +18,9 @@ test("a new project installs, type-checks, passes its test and builds", (t) => {
   }
 });
 
-test("so does one with logins", (t) => {
+test("so does one with logins, without warnings", (t) => {
   const { run } = project(t, { "README.md": "mine" }, { packages: false });
   run("flower init --auth && npm install --prefer-offline --no-audit --no-fund");
-  run("npm run check");
+  assert.doesNotMatch(run("npm run check"), /not available|warning/);
   assert.match(run("npm test"), /pass 1/);
 });

@@ -41,8 +41,8 @@ fn remedy(global: &str) -> Option<&'static str> {
 }
 
 /// A warning for each global and file, unless the file declares the name or tests it with
-/// `typeof`. A file that names `Deno` is taken to detect its runtime before it uses `process`.
-/// `exists` says whether the loaded bundle has defined a global.
+/// `typeof`. A file that names `Deno`, or has `typeof globalThis[…]`, is taken to detect what its
+/// runtime has. `exists` says whether the loaded bundle has defined a global.
 pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<String> {
     let tokens = tokens(source.text);
     let (mut lines, mut end, mut file) = (source.lines(), 0, None);
@@ -54,7 +54,7 @@ pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<St
         {
             (end, file) = (end + line.len(), of);
         }
-        if token.text == "Deno" {
+        if token.text == "Deno" || is(&tokens, n, &["typeof", "globalThis", "["]) {
             detect_runtime.extend(file);
         }
         if let (Some(file), Some(remedy)) = (file, remedy(token.text))
@@ -66,7 +66,7 @@ pub(super) fn warnings(source: &Source, exists: impl Fn(&str) -> bool) -> Vec<St
                 .push(n);
         }
     }
-    mentions.retain(|(file, name, _), _| *name != "process" || !detect_runtime.contains(file));
+    mentions.retain(|(file, ..), _| !detect_runtime.contains(file));
     mentions.retain(|(_, name, _), all| {
         !exists(name) && !all.iter().any(|n| is_bound_or_tested(&tokens, *n))
     });
@@ -122,6 +122,7 @@ mod tests {
         for code in [
             "typeof process === 'object' && process.env",
             "isDeno ? Deno.version : process.version",
+            "if (typeof globalThis[name] !== 'undefined') new CompressionStream()",
             "rows.map((document) => document.id)",
             "function process(x) {} process(1)",
             "class A { fetch(x = f()) {} } a.fetch(1)",
