@@ -25,6 +25,6 @@ test("better-auth's adapter suites", async (t) => {
   const { numPassedTests, numTotalTests, testResults } = JSON.parse(read("report.json"));
   const failed = testResults[0].assertionResults.filter(({ status }) => status !== "passed");
   assert.deepEqual(failed.map(({ title, failureMessages }) => `${title}: ${failureMessages[0]?.slice(0, 600)}`), [], testResults[0].message);
-  assert.ok(numPassedTests > 100 && !(ran instanceof Error), `${ran.stderr}${testResults[0].message}`);
+  assert.ok(numPassedTests > (process.env.ALL_SUITES ? 300 : 15) && !(ran instanceof Error), `${ran.stderr}${testResults[0].message}`);
   t.diagnostic(`${numPassedTests} of ${numTotalTests} tests passed`);
 });
