@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flower_api::{PartitionId, jobs::Kind};
+use flower_api::{PartitionId, jobs::Kind, manifest::Manifest};
 use flower_engine::{
     Space, View, ViewError, deploy,
     jobs::{self, Declarations, Due, expiry, migration},
@@ -155,13 +155,6 @@ impl Agenda {
                     }
                 }
             }
-            let listed = manifest
-                .jobs
-                .iter()
-                .filter(|(name, job)| match self.of_actions {
-                    true => manifest.actions.contains_key(*name),
-                    false => job.kind != Kind::Queue,
-                });
             let is_held = deploy::is_catching_up(view)? && !is_reverted(Fix::RestoredJobsWait);
             for table in expiry::tables(manifest).filter(|_| !self.of_actions) {
                 self.has_timers = true;
@@ -173,7 +166,7 @@ impl Agenda {
                     due => found.extend(due.map(|due| (partition.clone(), due))),
                 }
             }
-            for (name, _) in listed {
+            for name in listed(manifest, self.of_actions) {
                 self.has_timers = true;
                 if is_held {
                     break;
@@ -201,10 +194,8 @@ impl Agenda {
                 })?;
             }
         }
-        if let Some(at) = (found.len() >= capacity)
-            .then_some(now)
-            .or(later.into_iter().min())
-        {
+        let next = later.into_iter().min();
+        if let Some(at) = (found.len() >= capacity).then_some(now).or(next) {
             self.visit_by(partition, at);
         }
         Ok(self.start(found, capacity))
@@ -219,6 +210,16 @@ impl Agenda {
         self.running.extend(found.iter().cloned());
         found
     }
+}
+
+/// The names of the scheduled actions, or else of the timers and cron schedules.
+fn listed(manifest: &Manifest, of_actions: bool) -> impl Iterator<Item = &String> {
+    let jobs = manifest.jobs.iter();
+    let listed = jobs.filter(move |(name, job)| match of_actions {
+        true => manifest.actions.contains_key(*name),
+        false => job.kind != Kind::Queue,
+    });
+    listed.map(|(name, _)| name)
 }
 
 /// Whether a batch of a table's expired rows is running.
