@@ -9,6 +9,7 @@ import { startMail } from "./tracker/mail.mjs";
 import { buildProject } from "./tracker/project.mjs";
 import { startProvider } from "./tracker/provider.mjs";
 import { runScenario, SECRETS, step } from "./tracker/scenario.mjs";
+import { startModel } from "./tracker/summary.mjs";
 import { button, startVisitors } from "./tracker/users.mjs";
 
 /** Teams that exist before the current release is deployed, one in each group. */
@@ -16,7 +17,8 @@ const EARLIER = ["hooli", "initech"];
 
 test("tracker", async (t) => {
   const [{ cwd, run }, provider, chat, mail] = await Promise.all([buildProject(), startProvider(t), startChat(t), startMail(t)]);
-  const settings = { OIDC_ISSUER: provider.issuer, NOTIFY_URL: chat.url };
+  const model = await startModel(t);
+  const settings = { OIDC_ISSUER: provider.issuer, NOTIFY_URL: chat.url, ...model.settings };
   function configure(values) {
     const lines = Object.entries(Object.assign(settings, values)).map(([name, value]) => `${name}=${value}\n`);
     writeFileSync(join(cwd, ".env"), lines.join(""));
@@ -44,7 +46,7 @@ test("tracker", async (t) => {
   });
 
   const nodeUrls = () => nodes.map((node) => node.url);
-  await runScenario(t, { url, nodeUrls, flower, visitors, chat, mail, setSecrets: configure, patiently: eventually });
+  await runScenario(t, { url, nodeUrls, flower, visitors, chat, mail, model, setSecrets: configure, patiently: eventually });
 
   await step(t, "without a provider, the page offers only passwords", async () => {
     configure({ OIDC_ISSUER: "" });

@@ -7,5 +7,6 @@ export { createKey, isKey, myKeys, revokeKey, storeKey } from "./keys";
 export { endMembership, me, members, removeMember } from "./members";
 export { notify } from "./notify";
 export { web } from "./page";
+export { summary, thread } from "./summary";
 export { addMember, createTeam, leave, myState, provision, settle, teamOfUser } from "./teams";
 export { webhook, webhookKey } from "./webhook";

@@ -2,6 +2,7 @@ import type { Result } from "@flower/client";
 import { useState } from "react";
 import { Comments } from "./Comments";
 import { type App, type Member, useMutation } from "./flower";
+import { Summary } from "./Summary";
 
 type Page = Result<App, "query", "issues">;
 type Row = Page["rows"][number];
@@ -14,6 +15,7 @@ const patch = (issue: string, changes: Partial<Row>) => ({
 export function Issue({ row, members }: { row: Row; members: Member[] }) {
   const issue = row.id;
   const [expanded, setExpanded] = useState(false);
+  const [summarized, setSummarized] = useState(false);
   const setClosed = useMutation("setClosed", { optimistic: ({ issue, closed }) => patch(issue, { closed }) });
   const assign = useMutation("assign", { optimistic: ({ issue, member }) => patch(issue, { assignee: member }) });
   const remove = useMutation("removeIssue");
@@ -41,11 +43,15 @@ export function Issue({ row, members }: { row: Row; members: Member[] }) {
         <button type="button" aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>
           Comments ({row.comments})
         </button>
+        <button type="button" aria-expanded={summarized} onClick={() => setSummarized(!summarized)}>
+          Summary
+        </button>
         <button type="button" disabled={remove.pending} onClick={() => remove.mutate({ issue })}>
           Delete
         </button>
       </div>
       {error && <p role="alert">{error.message}</p>}
+      {summarized && <Summary issue={issue} />}
       {expanded && <Comments issue={issue} members={members} />}
     </article>
   );

@@ -17,6 +17,7 @@ import { startMail } from "./mail.mjs";
 import { buildProject } from "./project.mjs";
 import { startProvider } from "./provider.mjs";
 import { failedNotifications, runScenario, SECRETS, step } from "./scenario.mjs";
+import { startModel } from "./summary.mjs";
 import { call, openIssue, startVisitors } from "./users.mjs";
 
 const { NAMESPACE, GATEWAY } = process.env;
@@ -104,6 +105,8 @@ test("tracker on Kubernetes", async (t) => {
   const service = {};
   const [url, mail] = await Promise.all([forward(t, service), startMail(t, GATEWAY)]);
   const { settings, cluster } = manifest(project.cwd, { url, provider, chat, mail });
+  const model = await startModel(t, GATEWAY);
+  Object.assign(settings.data, model.settings);
   const withMock = structuredClone(cluster);
   withMock.spec.app.egress.allow.push(GATEWAY);
 
@@ -133,7 +136,7 @@ test("tracker on Kubernetes", async (t) => {
   const started = await containers();
   service.address = (await get("service", "tracker")).spec.clusterIP;
   const visitors = await startVisitors(t, url, mail);
-  const site = { url, nodeUrls, flower, visitors, chat, mail, setSecrets, patiently };
+  const site = { url, nodeUrls, flower, visitors, chat, mail, model, setSecrets, patiently };
   const { alice, carol } = await runScenario(t, site);
   await step(t, "the rotation restarted no pod", async () => assert.deepEqual(await containers(), started));
   assert.deepEqual(visitors.errors(), []);

@@ -5,6 +5,7 @@ import { connect } from "../../../../node/sdk/client/client.js";
 import { eventually, screenshot } from "../support.mjs";
 import { FLAKY } from "./chat.mjs";
 import { limitAttempts, resetPassword } from "./logins.mjs";
+import { streamSummaries } from "./summary.mjs";
 import { article, button, call, deliver, hmac, openIssue, shows, submit, tokenOf } from "./users.mjs";
 
 export const SECRETS = { WEBHOOK_SECRET: "first-webhook-secret", NOTIFY_TOKEN: "first-notify-token" };
@@ -260,6 +261,7 @@ export async function runScenario(t, site) {
     "all nodes share the limit on wrong passwords": limitAttempts,
     "a team shares issues and comments live, as text": shareIssues,
     "nobody gets into another team": keepTeamsApart,
+    "a summary streams through every node, stops with its reader, and never looks complete if it is cut off": streamSummaries,
     "search ranks, folds and updates": search,
     "an optimistic update shows before its commit, and rolls back": updateOptimistically,
     "notifications carry the secret and are retried, and logs hide the secret": notify,

@@ -61,6 +61,7 @@ pub struct Run {
     /// The number of events that have been freed.
     pub(super) forgotten: usize,
     pub(super) is_low_on_gas: bool,
+    pub(super) replays: u64,
     /// A hash of the effects so far, which a replay must reproduce.
     pub(super) effects: u64,
     /// The number of console lines that have been emitted.
@@ -163,6 +164,7 @@ impl Run {
             delivered: 0,
             forgotten: 0,
             is_low_on_gas: false,
+            replays: 0,
             effects: 0,
             lines: 0,
             redactor: Redactor::new(secrets.map(|(_, value)| value)),
@@ -207,6 +209,11 @@ impl Run {
     /// Whether it still has all of its events.
     pub fn is_replayable(&self) -> bool {
         self.forgotten == 0
+    }
+
+    /// How often it has been replayed.
+    pub fn replays(&self) -> u64 {
+        self.replays
     }
 
     /// Whether it has used half of its gas.

@@ -18,7 +18,7 @@ use flower_engine::{
 };
 use futures::FutureExt;
 
-use super::{broken, own_heaps::OwnHeap, pending::Pending, requests::Context};
+use super::{broken, budget::overloaded, own_heaps::OwnHeap, pending::Pending, requests::Context};
 use crate::{
     env::Mono,
     workers::{Assignment, Isolates, Placement, Report, StepRequest, Ticket},
@@ -31,6 +31,9 @@ pub(super) const STATE_LOST: &str = "action-state-lost";
 const PATIENCE: Duration = Duration::from_millis(100);
 /// An action gets no heap of its own until its responses fill this part of the memory for them.
 const LARGE_PART: u64 = 32;
+/// The most replays of an action that streams. One that does not fit would be replayed for each
+/// chunk, at a cost that grows with their square.
+const STREAM_REPLAYS: u64 = 5;
 /// How often an action asks again for a heap of its own.
 const HEAP_POLL: Duration = Duration::from_millis(50);
 
@@ -76,7 +79,7 @@ impl<'a> Driver<'a> {
         pending: &mut Pending,
         report: &mut Report,
     ) -> Result<String, Failed> {
-        let context = self.context;
+        let (context, mut max_replays) = (self.context, STREAM_REPLAYS);
         loop {
             let step;
             (run, step) = self.step(run).await?;
@@ -88,6 +91,16 @@ impl<'a> Driver<'a> {
             pending.update(step.requests, &step.cancelled)?;
             if let Some(outcome) = step.outcome {
                 return outcome;
+            }
+            if !pending.is_streaming() {
+                max_replays = run.replays() + STREAM_REPLAYS;
+            } else if run.replays() > max_replays {
+                return Err(Box::new(overloaded(format!(
+                    "{} was stopped, because the node has no memory for the state of so many \
+                     streams; raise its memory limit",
+                    context.call.name
+                )))
+                .into());
             }
             let mut settled = Some(pending.next().await.ok_or_else(|| {
                 let why = "it waits for a promise that nothing can settle";
@@ -101,7 +114,7 @@ impl<'a> Driver<'a> {
                 settled = pending.next().now_or_never().flatten();
             }
             if self.own_heap.is_none() {
-                let needs_gas = pending.has_streamed() && run.is_low_on_gas();
+                let needs_gas = pending.is_streaming() && run.is_low_on_gas();
                 self.own_heap = self.reserve_heap(needs_gas).await;
             }
         }

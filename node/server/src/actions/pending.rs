@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 use super::{
     calls,
     requests::{Context, Outcome, Request},
-    streams::Write,
+    streams::{Operation, Write},
 };
 use crate::env::{Fut, Mono};
 
@@ -27,6 +27,7 @@ use crate::env::{Fut, Mono};
 const MAX_REQUESTS: usize = 1_000;
 /// Timers that one action has set at a time.
 const MAX_TIMERS: usize = 1_000;
+const FEW_CHUNKS: usize = 8;
 
 /// The id of a finished request, with its outcome or with a failure that the action cannot catch.
 type Completion = (u64, Result<Outcome, Failed>);
@@ -62,7 +63,8 @@ pub(super) struct Pending {
     /// The number of requests that [`MAX_REQUESTS`] limits.
     count: usize,
     has_started: bool,
-    has_streamed: bool,
+    /// The number of its reads and writes of streams.
+    chunks: usize,
 }
 
 impl Pending {
@@ -75,7 +77,7 @@ impl Pending {
             timers: BTreeSet::new(),
             count: 0,
             has_started: false,
-            has_streamed: false,
+            chunks: 0,
         }
     }
 
@@ -101,6 +103,7 @@ impl Pending {
                 let write: Write =
                     serde_json::from_value(request).map_err(|why| self.broken(why.to_string()))?;
                 write.apply(&self.context);
+                self.chunks += 1;
             } else {
                 self.start(id, request)?;
             }
@@ -153,7 +156,7 @@ impl Pending {
             Request::Respond(_) => Some("the end of its response".to_owned()),
             Request::Disconnect => None,
         };
-        self.has_streamed |= matches!(request, Request::Stream(_));
+        self.chunks += usize::from(matches!(request, Request::Stream(Operation::Read { .. })));
         let kind = match request {
             Request::Mutation(_) | Request::CreatePartition { .. } | Request::SaveStep { .. } => {
                 RequestKind::Write
@@ -274,9 +277,9 @@ impl Pending {
         self.has_started
     }
 
-    /// Whether the action has read or written a stream.
-    pub fn has_streamed(&self) -> bool {
-        self.has_streamed
+    /// Whether the action has read or written more than a few chunks.
+    pub fn is_streaming(&self) -> bool {
+        self.chunks > FEW_CHUNKS
     }
 
     fn broken(&self, why: String) -> Failed {

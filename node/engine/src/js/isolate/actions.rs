@@ -66,6 +66,7 @@ impl Isolate {
                 self.meter.renew_gas();
             }
         } else {
+            run.replays += u64::from(run.delivered > 0);
             self.replay(run, deadline)?;
         }
         while run.delivered < run.forgotten + run.events.len() && step.outcome.is_none() {

@@ -31,11 +31,12 @@ impl Heaps {
     }
 
     /// Frees the heaps of actions that have ended, and then shared ones that exceed `budget`. The
-    /// last bundle stays loaded.
+    /// last bundle stays loaded, in the memory that the plan has for the thread's own heap.
     pub(super) fn trim(&mut self, budget: u64) {
         self.own.retain(|(key, _)| key.strong_count() > 0);
         self.unload(budget, 1);
-        let excess = self.bytes().saturating_sub(budget);
+        let last = self.shared.last().map_or(0, Isolate::memory_bytes);
+        let excess = (self.bytes() - last).saturating_sub(budget);
         for isolate in &mut self.shared {
             isolate.free_waiting(excess);
         }
@@ -52,7 +53,7 @@ impl Heaps {
 
 impl Isolates {
     /// Runs the next step of an action in its bundle's heap. Other actions are set aside if the
-    /// thread's heaps then fit in `budget` bytes.
+    /// thread's other heaps then fit in `budget` bytes.
     pub(crate) fn act(
         &mut self,
         run: &mut Run,
@@ -71,7 +72,7 @@ impl Isolates {
             Ok(isolate) => isolate,
             Err(error) => return not_loaded(error),
         };
-        let room = budget.saturating_sub(self.actions.bytes() + isolate.memory_bytes());
+        let room = budget.saturating_sub(self.actions.bytes());
         let step = isolate.take_turn(run, room, deadline);
         let heap_bytes = isolate.heap_bytes();
         if isolate.holds_action() || !isolate.must_recycle() {
