@@ -276,7 +276,7 @@ fn no_state_that_can_be_restored_loses_a_file_and_garbage_goes() {
         // The owner deletes the closed archives, and time passes.
         world.spans.retain(|span| span.to_ms.is_none());
         (world.undo, world.uploads, world.restoring) = (None, Vec::new(), Vec::new());
-        for _ in 0..6 {
+        for _ in 0..14 {
             world.now += RETENTION;
             world.prune();
             world.sweep(false);

@@ -20,9 +20,9 @@ async function sweptStore(t) {
   return { ...store, env: { ...store.env, FLOWER_FILES_GRACE_MS: String(GRACE_MS) } };
 }
 
-/** Sweeps often enough to mark, expire and delete whatever may be. */
+/** Sweeps often enough to mark, confirm, expire and delete whatever may be. */
 async function sweepFully(flower) {
-  for (const pause of [0, GRACE_MS, GRACE_MS]) {
+  for (const pause of [0, GRACE_MS, GRACE_MS, GRACE_MS]) {
     await sleep(pause + 50);
     await flower("files sweep");
   }

@@ -47,7 +47,7 @@ pub struct Page {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Unused {
     /// Changes with everything that can bring a deleted row back, such as a restore or an import.
-    /// While it stays the same, these objects stay unused.
+    /// While it stays the same, only an upload that is still running can give these objects a row.
     pub generation: String,
     /// Their keys.
     pub objects: Vec<String>,

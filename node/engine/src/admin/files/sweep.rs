@@ -1,8 +1,9 @@
 //! Decides when an object without a row may be deleted. Pure.
 //!
-//! A sweep records such objects in a [`Mark`]. Once no backup can reach a time before the mark, the
-//! mark expires. Its objects are deleted a grace period later, which lets a restore finish that
-//! began just in time. Each step looks at the rows again.
+//! A sweep records such objects in a [`Mark`]. A grace period later, every upload among them has got
+//! its row or failed, and the mark is confirmed. Once no backup can reach a time before that, the mark
+//! expires. Its objects are deleted another grace period later, which lets a restore finish that began
+//! just in time. Each step looks at the rows again.
 
 use serde::{Deserialize, Serialize};
 
@@ -28,12 +29,20 @@ pub fn created_ms(key: &str) -> Option<u64> {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Mark {
     generation: String,
-    /// A time from which the objects have had no row.
+    /// Once it is confirmed, a time from which the objects have had no row.
     unused_ms: u64,
     /// When this was written, by the node's clock.
     written_ms: u64,
-    expired: bool,
+    stage: Stage,
     objects: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+enum Stage {
+    New,
+    Confirmed,
+    Expired,
 }
 
 impl Mark {
@@ -94,7 +103,7 @@ impl Sweep {
             generation: unused.generation,
             unused_ms: now_ms,
             written_ms: now_ms,
-            expired: self.backups.is_none(),
+            stage: Stage::New,
             objects: unused.objects,
         }
     }
@@ -104,7 +113,7 @@ impl Sweep {
         let age_ms = (self.now_ms.saturating_sub(mark.written_ms))
             .min(self.store_ms.saturating_sub(stored_ms));
         let wait_ms = match &self.backups {
-            Some(backups) if !mark.expired => backups.retention_ms,
+            Some(backups) if mark.stage == Stage::Confirmed => backups.retention_ms,
             _ => self.grace_ms,
         };
         let mut spans = self.spans_with_rows(mark, stored_ms);
@@ -125,25 +134,28 @@ impl Sweep {
         if current.generation != mark.generation || objects.is_empty() {
             return Verdict::Forget;
         }
-        if mark.expired {
-            return Verdict::Delete(objects);
-        }
+        let (stage, unused_ms) = match (mark.stage, &self.backups) {
+            (Stage::Expired, _) | (Stage::New, None) => return Verdict::Delete(objects),
+            (Stage::New, Some(_)) => (Stage::Confirmed, now_ms),
+            (Stage::Confirmed, _) => (Stage::Expired, mark.unused_ms.max(stored_ms)),
+        };
         Verdict::Replace(Mark {
             generation: mark.generation.clone(),
-            unused_ms: mark.unused_ms.max(stored_ms),
+            unused_ms,
             written_ms: now_ms,
-            expired: true,
+            stage,
             objects,
         })
     }
 
     /// The spans that begin when the mark's objects may still have had rows.
     fn spans_with_rows(&self, mark: &Mark, stored_ms: u64) -> impl Iterator<Item = &Span> {
-        let unused_ms = match mark.expired {
-            true => mark.unused_ms,
-            false => mark.unused_ms.max(stored_ms),
+        let safe_ms = match mark.stage {
+            // No span holds up a confirmation.
+            Stage::New => 0,
+            Stage::Confirmed => mark.unused_ms.max(stored_ms).saturating_add(self.grace_ms),
+            Stage::Expired => mark.unused_ms.saturating_add(self.grace_ms),
         };
-        let safe_ms = unused_ms.saturating_add(self.grace_ms);
         let spans = self.backups.iter().flat_map(|backups| &backups.spans);
         spans.filter(move |span| span.from_ms < safe_ms)
     }
