@@ -110,7 +110,10 @@ function postWithProgress(url, { headers, signal }, blob, report) {
       signal?.removeEventListener("abort", abort);
       if (request.status === 0) return reject(new TypeError("the connection failed"));
       const received = new Headers();
-      for (const [, name, value] of request.getAllResponseHeaders().matchAll(/^([^:]+): (.*)$/gm)) received.append(name, value);
+      for (const line of request.getAllResponseHeaders().split("\r\n")) {
+        const [name, ...value] = line.split(":");
+        if (name) received.append(name, value.join(":"));
+      }
       resolve(new Response(request.responseText || null, { status: request.status, headers: received }));
     };
     signal?.addEventListener("abort", abort);
