@@ -319,6 +319,8 @@ pub const ALL: &[Part] = &[
             &[t::plugin::TEST],
             &[t::schedules::TEST],
         ],
+        // Only one SeaweedFS can run at a time.
+        exclusive: &[t::files::TEST],
         ..EMPTY
     },
     Part {

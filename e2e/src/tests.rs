@@ -28,6 +28,7 @@ pub mod end_users;
 pub mod etcd_restored;
 pub mod expose;
 pub mod faults;
+pub mod files;
 pub mod garden;
 pub mod gitops;
 pub mod group_faults;

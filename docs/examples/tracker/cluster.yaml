@@ -27,6 +27,8 @@ spec:
       - configMapRef: { name: tracker-settings }
     egress:
       allow: [chat.tools.svc.cluster.local]
+  files:
+    store: { url: "s3://tracker-files", region: eu-west-1, secretName: tracker-files }
   endUsers:
     publicUrl: https://tracker.example.com
     jwt: { issuer: flower-auth, audience: flower-auth, keysSecretName: tracker-logins }

@@ -8,6 +8,7 @@ use super::Test;
 use crate::cluster::Fixture;
 use crate::net::GATEWAY;
 use crate::paths::{root, target};
+use crate::s3::S3;
 use crate::{programs, run::show};
 
 /// The test.
@@ -22,6 +23,8 @@ async fn run(fixture: Fixture) -> Result<String> {
     let mut path = vec![built.clone(), programs::path("kubectl")?.with_file_name("")];
     let inherited = std::env::var_os("PATH").unwrap_or_default();
     path.extend(std::env::split_paths(&inherited));
+    let server = S3::s3s().await?;
+    let store = server.store(&fixture).await?;
     let mut command = Command::new(root().join("e2e/browser/run"));
     command
         .arg("tracker/cluster")
@@ -30,6 +33,7 @@ async fn run(fixture: Fixture) -> Result<String> {
         .env("FLOWER", built.join("flower"))
         .env("KUBECONFIG", fixture.cluster.paths.kubeconfig("admin"))
         .env("NAMESPACE", &fixture.namespace)
+        .env("FILE_STORE", store.to_string())
         .env("GATEWAY", GATEWAY);
     show(command).await?;
     Ok("teams signed up in both groups; every pod took webhooks and a rotated secret".into())

@@ -1,4 +1,5 @@
 export { api } from "./api";
+export { attached, detach } from "./attachments";
 export { auth, authMail, authRead, authWrite } from "./auth";
 export { addComment, comments } from "./comments";
 export { invite, isAdmin, joinTeam, storeInvitation, useInvitation } from "./invitations";

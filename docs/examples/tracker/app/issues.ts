@@ -45,5 +45,5 @@ export const assign = mutation(
   },
 );
 
-// The schema's `onDelete` rule deletes its comments.
+// The schema's `onDelete` rules delete its comments and attachments.
 export const removeIssue = mutation({ args: { issue }, allow: isMember }, (tx, { issue }) => tx.issues.delete(issue));

@@ -1,4 +1,5 @@
 import { t, table } from "@flower/sdk";
+import type { attachments } from "./attachments";
 
 // The first three tables are used only in `_`. Each team has its own rows of the others, in its partition.
 export const teams = table("teams", { name: t.text(63) }, { indexes: { byName: { on: ["name"], unique: true } } });
@@ -52,6 +53,6 @@ export const apiKeys = table(
 
 declare module "@flower/sdk" {
   interface Schema {
-    tables: [typeof teams, typeof memberships, typeof invitations, typeof members, typeof issues, typeof comments, typeof apiKeys];
+    tables: [typeof teams, typeof memberships, typeof invitations, typeof members, typeof issues, typeof comments, typeof apiKeys, typeof attachments];
   }
 }

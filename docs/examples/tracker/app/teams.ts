@@ -42,7 +42,7 @@ export const provision = action(
   { args: { team, member: t.record(person), isFounder: t.bool() }, internal: true, managesPartitions: true, strictRetries: true },
   async (ctx, { team, member, isFounder }) => {
     // A partition that exists without a row in `teams` is someone else's.
-    const create = () => ctx.createPartition(team, { quota: { storedBytes: 100_000_000 } });
+    const create = () => ctx.createPartition(team, { quota: { storedBytes: 100_000_000, fileBytes: 1_000_000_000 } });
     const isAllowed = !isFounder || (await ctx.step("create", create));
     if (isAllowed) await ctx.mutation(addMember, { ...member, admin: isFounder }, { partition: team });
     await ctx.mutation(settle, { subject: member.subject, team, isAllowed });

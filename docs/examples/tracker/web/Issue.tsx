@@ -1,5 +1,6 @@
 import type { Result } from "@flower/client";
 import { useState } from "react";
+import { Attachments } from "./Attachments";
 import { Comments } from "./Comments";
 import { type App, type Member, useMutation } from "./flower";
 import { Summary } from "./Summary";
@@ -53,6 +54,7 @@ export function Issue({ row, members }: { row: Row; members: Member[] }) {
       {error && <p role="alert">{error.message}</p>}
       {summarized && <Summary issue={issue} />}
       {expanded && <Comments issue={issue} members={members} />}
+      {expanded && <Attachments issue={issue} />}
     </article>
   );
 }

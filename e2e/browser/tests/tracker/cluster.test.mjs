@@ -1,6 +1,7 @@
 // The tracker example on Kubernetes, from its own manifest. The cluster test `tracker` runs this with:
 //   KUBECONFIG, NAMESPACE   the cluster, and an empty namespace
 //   GATEWAY                 this computer's address for the pods
+//   FILE_STORE              the JSON of spec.files.store
 //   PATH                    with kubectl and kubectl-flower
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -59,6 +60,7 @@ function manifest(cwd, { url, provider, chat, mail }) {
   const [settings, cluster] = documents.map((document) => document.toJS());
   Object.assign(settings.data, { OIDC_ISSUER: provider.issuer, MAIL_URL: mail.url, NOTIFY_URL: chat.url });
   cluster.spec.endUsers.publicUrl = url;
+  cluster.spec.files.store = JSON.parse(process.env.FILE_STORE);
   Object.assign(cluster.spec, { storage: { size: "400Mi" }, volumeClaims: { whenDeleted: "Delete" } });
   return { settings, cluster };
 }

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { connect } from "../../../../node/sdk/client/client.js";
 import { eventually, screenshot } from "../support.mjs";
+import { attachFiles } from "./attachments.mjs";
 import { FLAKY } from "./chat.mjs";
 import { limitAttempts, resetPassword } from "./logins.mjs";
 import { streamSummaries } from "./summary.mjs";
@@ -225,6 +226,7 @@ async function deleteRelatedRows(site, { alice, bob }) {
   await button(article(alice, "Login fails"), "Delete").click();
   await article(alice, "Login fails").waitFor({ state: "detached" });
   assert.deepEqual(await rowsOf(site, "acme", "comments"), []);
+  assert.deepEqual(await rowsOf(site, "acme", "attachments"), []);
 }
 
 async function rotateSecrets(site) {
@@ -260,6 +262,7 @@ export async function runScenario(t, site) {
     "a reset link works once and ends other sessions, and signing out ends one": resetPassword,
     "all nodes share the limit on wrong passwords": limitAttempts,
     "a team shares issues and comments live, as text": shareIssues,
+    "a team shares attachments, which run no script": attachFiles,
     "nobody gets into another team": keepTeamsApart,
     "a summary streams through every node, stops with its reader, and never looks complete if it is cut off": streamSummaries,
     "search ranks, folds and updates": search,
