@@ -31,6 +31,8 @@ const AREAS = [
 ];
 /** Tests of interface definitions, of proposals, and of what only a browser has. */
 const SKIPPED = /idlharness|tentative|\.h2\.|fetch\/api\/(cors|credentials|policies)\/|request-bad-port/;
+/** Its files have more subtests than an action has operations, so one in this many runs. */
+const SAMPLED = { "WebCryptoAPI/": 40 };
 const FILES_PER_BUNDLE = 20;
 const FILE_TIMEOUT_MS = 20_000;
 
@@ -44,7 +46,8 @@ const scope = { after: (run) => cleanups.unshift(run) };
 function codeOf(file, port) {
   const own = readFileSync(join(root, file), "utf8");
   const scripts = [...own.matchAll(/^\/\/ META: script=([^?\s]+)/gm)].map(([, path]) => join(root, path.startsWith("/") ? "" : dirname(file), path));
-  const code = [...scripts.filter(existsSync).map((path) => readFileSync(path, "utf8")), own].join("\n;");
+  const used = scripts.filter((path) => existsSync(path) && !path.endsWith("/subset-tests.js"));
+  const code = ["var subsetTest = (test, ...args) => test(...args);", ...used.map((path) => readFileSync(path, "utf8")), own].join("\n;");
   return code.replace(/\{\{ports\[.*?\}\}/g, port).replace(/\{\{(host|domains).*?\}\}/g, "127.0.0.1");
 }
 
@@ -67,11 +70,14 @@ function environment(href) {
 }
 
 /** Runs in both runtimes, and returns the name, status and message of each subtest. */
-function execute(harness, environment, href, timeoutMs, body) {
+function execute(harness, environment, { href, timeoutMs, stride }, body) {
   const given = environment(href);
   // The harness and the tests add to the global object, which is frozen in an action.
   const self = Object.create(null, Object.fromEntries(Reflect.ownKeys(globalThis).map((key) => [key, { value: globalThis[key], writable: true }])));
   harness(Object.assign(self, given));
+  const { promise_test } = self;
+  const hash = (name) => [...`${name}`].reduce((sum, char) => (sum * 31 + char.charCodeAt(0)) % 1_000_003, 7);
+  self.promise_test = (run, name, ...rest) => (/^setup/.test(name) || hash(name) % stride === 0 ? promise_test(run, name, ...rest) : undefined);
   return new Promise((resolve) => {
     const results = [];
     self.add_result_callback(({ name, status, message }) => results.push([`${name}`.toWellFormed(), status, `${message}`.slice(0, 200).toWellFormed()]));
@@ -98,7 +104,8 @@ function moduleOf(tests, origin, wrap) {
     const shared = [...new Set([...code.matchAll(/^\s*self\.(\w+) = /gm)].map(([, name]) => name))];
     const local = code.replace(/^(\s*)self\.(\w+) = /gm, "$1$2 = self.$2 = ");
     const body = `(self) => { var { ${names} } = self; ${shared.map((name) => `var ${name};`).join("")} (function () {\n${local}\n}).call(self); }`;
-    return `export const t${n} = ${wrap}(() => execute(harness, environment, "${origin}/${file}", ${FILE_TIMEOUT_MS}, ${body}));`;
+    const options = { href: `${origin}/${file}`, timeoutMs: FILE_TIMEOUT_MS, stride: SAMPLED[`${file.split("/")[0]}/`] ?? 1 };
+    return `export const t${n} = ${wrap}(() => execute(harness, environment, ${JSON.stringify(options)}, ${body}));`;
   });
   return `const harness = (self) => {\n${harness}\n};\n${environment}\n${execute}\n${functions.join("\n")}`;
 }

@@ -174,7 +174,7 @@ impl Operation {
         let key = self.key_for(Usage::Sign)?;
         match key.name {
             Name::Hmac => Ok(hmac::sign(&hmac_key(key)?, data).as_ref().to_vec()),
-            Name::Ecdsa => ecdsa::sign(key, self.algorithm.hash()?, data, random),
+            Name::Ecdsa => ecdsa::sign(key, self.algorithm.hash()?, data),
             Name::Ed25519 => {
                 let pair = signature::Ed25519KeyPair::from_seed_unchecked(&key.data);
                 Ok(pair
