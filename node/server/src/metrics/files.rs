@@ -15,7 +15,7 @@ pub(crate) struct FileMetrics {
 
 impl FileMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
-        let bytes = counters(registry, "flower_file_bytes_total");
+        let bytes = counters(registry, "flower_files_transferred_bytes_total");
         Self {
             uploaded_bytes: bytes.with_label_values(&["upload"]),
             downloaded_bytes: bytes.with_label_values(&["download"]),

@@ -385,7 +385,7 @@ pub const METRICS: &[Metric] = &[
         "Mutations that were not applied because an action repeated them with different arguments.",
     ),
     counter(
-        "flower_file_bytes_total",
+        "flower_files_transferred_bytes_total",
         &["direction"],
         "Bytes of files that were uploaded or downloaded through this node.",
     ),
