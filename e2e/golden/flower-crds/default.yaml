@@ -528,6 +528,12 @@ spec:
                       type: string
                     maxItems: 64
                     type: array
+                  publicUrl:
+                    description: The origin at which clients reach the cluster, such as `https://example.com`, for the URLs that actions see.
+                    maxLength: 300
+                    nullable: true
+                    pattern: ^https?://[a-z0-9.-]+(:[0-9]{1,5})?/?$
+                    type: string
                   requestsPerSecond:
                     description: The limit for each user or anonymous address on each pod; 100 if absent.
                     format: int32
@@ -646,6 +652,66 @@ spec:
                         maxItems: 64
                         type: array
                     type: object
+                type: object
+              files:
+                description: The store for the application's files. Disabled when absent. Changing it restarts the pods.
+                nullable: true
+                properties:
+                  grace:
+                    default: 24h
+                    description: How long the bytes of a deleted file outlast the last state that has it, from 1h to 87600h.
+                    maxLength: 16
+                    pattern: ^([0-9]+[hms])+$
+                    type: string
+                  store:
+                    description: The store. Several clusters may share it, and a restored cluster needs that of its source.
+                    properties:
+                      claimName:
+                        description: For a `file://` URL, a claim that all pods can mount.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                      endpoint:
+                        description: |-
+                          URL that replaces the provider's public endpoint. For S3, a host that starts with
+                          `{bucket}.` selects virtual-hosted addressing.
+                        maxLength: 1024
+                        nullable: true
+                        type: string
+                      region:
+                        description: S3 region; us-east-1 when absent.
+                        maxLength: 64
+                        nullable: true
+                        type: string
+                      secretName:
+                        description: A Secret with the credentials for the store.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                      url:
+                        description: |-
+                          `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///PATH`
+                          within `claimName`.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      workloadIdentity:
+                        default: false
+                        description: Allows credentials from the pod's environment and the cloud's metadata service.
+                        type: boolean
+                    required:
+                    - url
+                    type: object
+                required:
+                - store
                 type: object
               groups:
                 default: 1
@@ -4142,6 +4208,12 @@ spec:
                     minimum: 1.0
                     nullable: true
                     type: integer
+                  fileBytes:
+                    description: The sum of the sizes of its files.
+                    maxLength: 32
+                    nullable: true
+                    pattern: ^\+?([0-9]+(\.[0-9]*)?|\.[0-9]+)([numkMGTPE]|[KMGTPE]i|[eE][-+]?[0-9]+)?$
+                    x-kubernetes-int-or-string: true
                   storedBytes:
                     description: Stored bytes on one replica.
                     maxLength: 32
