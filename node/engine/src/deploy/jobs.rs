@@ -39,7 +39,10 @@ pub(super) fn changes(old: &Manifest, new: &Manifest) -> Vec<String> {
 /// failures of an expiry that has changed.
 pub(super) fn retire(patch: &mut PatchBuilder, old: &Manifest, new: &Manifest) {
     for (name, before) in &old.tables {
-        let after = new.tables.get(name).and_then(|table| table.expires.as_ref());
+        let after = new
+            .tables
+            .get(name)
+            .and_then(|table| table.expires.as_ref());
         if before.expires.is_some() && before.expires.as_ref() != after {
             patch.delete(Space::Meta, expiry_key(name));
         }

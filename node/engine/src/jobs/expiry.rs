@@ -238,7 +238,13 @@ impl<'a> Batch<'a> {
             entries.push(index.entry(key));
             true
         };
-        tx.scan(Space::Index, &range, Direction::Forward, self.size(), &mut visit)?;
+        tx.scan(
+            Space::Index,
+            &range,
+            Direction::Forward,
+            self.size(),
+            &mut visit,
+        )?;
         let entries = entries.into_iter().collect::<Option<_>>();
         self.entries = entries.ok_or_else(|| damaged(self.table, "?"))?;
         Ok(())

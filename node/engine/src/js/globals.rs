@@ -152,6 +152,14 @@ impl Globals {
         }
     }
 
+    /// What the web APIs of actions may take beyond the heap limit, so that they leave a bundle as
+    /// much room as release 0.2.0 did.
+    pub fn allowance_bytes(&self) -> u64 {
+        let parts = [(ACTIONS, 384 << 10), (STREAMS, 576 << 10)].into_iter();
+        let present = parts.filter(|(group, _)| self.groups & group != 0);
+        present.map(|(_, bytes)| bytes).sum()
+    }
+
     /// Adds QuickJS's own classes. Returns the scripts that meter them and define the other
     /// globals, and their native functions; the prelude runs them before it freezes everything.
     pub fn prepare<'js>(

@@ -90,7 +90,7 @@ impl Isolate {
         limits: &Limits,
         globals: Globals,
     ) -> Result<Self, BundleError> {
-        let meter = Rc::new(Meter::new(limits));
+        let meter = Rc::new(Meter::new(limits).with_allowance(globals.allowance_bytes()));
         let slot: Slot = Rc::new(RefCell::new(None));
         meter.begin(limits, &Deadline::never());
         meter.source.set(&deployment.source);

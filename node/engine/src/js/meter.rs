@@ -45,6 +45,8 @@ pub(super) struct Meter {
     /// The limits of the running evaluation.
     limits: RefCell<Limits>,
     heap_limit: u64,
+    /// The part of that limit which is for the runtime itself, and not in its setting.
+    allowance: u64,
     /// The operations of each running derived function, excluding nested ones.
     cells: RefCell<Vec<u64>>,
     /// False during engine setup, when QuickJS cannot survive a failure and no application code has
@@ -72,6 +74,7 @@ impl Meter {
             operations: Cell::new(0),
             limits: RefCell::new(*limits),
             heap_limit: limits.heap_bytes,
+            allowance: 0,
             cells: RefCell::default(),
             armed: Cell::new(false),
             heap: Cell::new(0),
@@ -85,6 +88,14 @@ impl Meter {
             in_action: Cell::new(false),
             failing_in: Cell::new(None),
         }
+    }
+
+    /// Raises the heap limit.
+    #[must_use]
+    pub fn with_allowance(mut self, bytes: u64) -> Self {
+        self.heap_limit += bytes;
+        self.allowance += bytes;
+        self
     }
 
     /// Starts enforcing the limits. Returns false if the heap already exceeds its limit.
@@ -262,7 +273,11 @@ impl Meter {
                 setting::GAS,
             ),
             Stop::Time => ("time in ms", limits.wall_ms, setting::WALL_MS),
-            Stop::Heap => ("heap in bytes", self.heap_limit, setting::HEAP),
+            Stop::Heap => (
+                "heap in bytes",
+                self.heap_limit - self.allowance,
+                setting::HEAP,
+            ),
         };
         problem::budget(&limits, what, limit, setting)
     }

@@ -8,7 +8,10 @@ use flower_api::{
 };
 
 use crate::{
-    js::{BundleError, Deadline, Limits, bundle, engine::Engine, host::Slot, meter::Meter},
+    js::{
+        BundleError, Deadline, Limits, bundle, engine::Engine, globals::Globals, host::Slot,
+        meter::Meter,
+    },
     limits::setting,
 };
 
@@ -36,10 +39,11 @@ impl Inspection {
                 "the bundle has {bytes} bytes; the hard limit is {most}, regardless of {setting}"
             )));
         }
-        let meter = Rc::new(Meter::new(limits));
+        let globals = Globals::of(source);
+        let meter = Rc::new(Meter::new(limits).with_allowance(globals.allowance_bytes()));
         let slot: Slot = Rc::new(RefCell::new(None));
         meter.begin(limits, deadline);
-        let engine = Engine::new(&meter, &slot, crate::js::globals::Globals::of(source))?;
+        let engine = Engine::new(&meter, &slot, globals)?;
         engine.load(source)?;
         let manifest = bundle::manifest(&engine.describe()?, origin)?;
         // Do everything that an isolate does, so that a bundle that passes inspection can be served.

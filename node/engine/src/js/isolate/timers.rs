@@ -77,7 +77,8 @@ impl Isolate {
         let Some(batch) = expiry::Batch::open(&mut tx, table).map_err(rejected)? else {
             return Ok(Executed::new(tx, Changed::default()));
         };
-        let (mut tx, result) = self.run_handler(tx, expiry::HANDLER, &batch.arguments(), deadline)?;
+        let (mut tx, result) =
+            self.run_handler(tx, expiry::HANDLER, &batch.arguments(), deadline)?;
         let errors = serde_json::from_str(&result).map_err(|why| failed(&why.to_string()))?;
         let changed = batch.finish(&mut tx, errors).map_err(rejected)?;
         Ok(Executed::new(tx, changed))
