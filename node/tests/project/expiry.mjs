@@ -139,6 +139,26 @@ test("existing, restored, imported and moved rows expire, even over a quota", as
   await onlyKept("acme");
 });
 
+test("a new expiry is reported as a loss, and waits for migrations, also in an import", async (t) => {
+  const dev = await startDev(t, app("undefined"));
+  await dev.flower("partition create old");
+  await eventually(() => dev.client.partition("old").mutate("insert", { table: "sessions", rows: [{ name: "due", until: 1 }, ...many(600, { name: "kept", until: 2 })] }));
+  await dev.flower("export old.ndjson --partition old");
+  const next = `${app()}
+    import { migration } from "@flower/sdk";
+    migration("later", "sessions", ({ name }) => (name === "kept" ? { until: 4e12 } : undefined));`;
+  dev.write("next.js", next);
+  assert.match(await dev.flower("check next.js --deployed", 3), /loses data.*deletes its rows once 'until' has passed/);
+  await dev.deploy(next);
+  await dev.flower("partition create copy --for-import");
+  await dev.flower("import old.ndjson --partition copy");
+  for (const name of ["old", "copy"]) {
+    const names = () => dev.client.partition(name).query("names", {}, { read: "fresh" });
+    await eventually(async () => assert.ok(!(await names()).includes("due")));
+    assert.equal((await names()).length, 600, name);
+  }
+});
+
 test("expires must name a time field, and can be removed", async (t) => {
   const dev = await startDev(t, app());
   assert.match(await dev.deploy(app('"name"'), 3), /cannot expire at 'name'.*t\.time/s);

@@ -6,7 +6,7 @@ use flower_api::manifest::{FieldType, Function, Manifest, Materialize};
 use serde::Serialize;
 
 use super::{
-    diff::{Change, declaration, diff, input_type, widens},
+    diff::{Change, declaration, diff, expiry, input_type, widens},
     kept::{Inputs, recomputed},
 };
 use crate::data::jobs::{is_hidden, label};
@@ -21,7 +21,8 @@ pub enum Impact {
     NeedsBuild,
     /// Calls that succeed today may be rejected or return different results.
     BreaksClients,
-    /// Rows may become invalid or be lost. The deployment is rejected while such rows exist.
+    /// Rows may become invalid or be lost. The deployment is rejected while such rows exist,
+    /// unless they are only about to expire.
     LosesData,
 }
 
@@ -43,7 +44,7 @@ pub fn compare(before: &Manifest, after: &Manifest) -> Vec<Difference> {
 pub fn compare_with(before: &Manifest, after: &Manifest, inputs: &Inputs) -> Vec<Difference> {
     let mut out: Vec<Difference> = diff(before, after)
         .into_iter()
-        .filter_map(of_data)
+        .filter_map(|change| of_data(change, after))
         .collect();
     for (name, function) in &after.functions {
         match before.functions.get(name) {
@@ -107,11 +108,19 @@ fn push(out: &mut Vec<Difference>, impact: Impact, what: String) {
     out.push(Difference { impact, what });
 }
 
-fn of_data(change: Change) -> Option<Difference> {
+fn of_data(change: Change, after: &Manifest) -> Option<Difference> {
+    let expiry_of = |table: &str| after.tables.get(table)?.expires.as_deref().map(expiry);
     let (impact, what) = match change {
         Change::Code(_) => return None,
         Change::AddIndex { table, .. } if is_hidden(&table) => return None,
         Change::AddTable(table) => (Impact::Safe, format!("adds {}", label(&table))),
+        Change::Fits { table, what } if expiry_of(&table).as_ref() == Some(&what) => (
+            Impact::LosesData,
+            format!(
+                "{}: {what}, and at once where it already has",
+                label(&table)
+            ),
+        ),
         Change::Fits { table, what } => (Impact::Safe, format!("{}: {what}", label(&table))),
         Change::DropIndex { table, index } => {
             (Impact::Safe, format!("drops index {table}.{index}"))

@@ -198,7 +198,7 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
     }
     if old.expires != new.expires {
         let what = match &new.expires {
-            Some(field) => format!("deletes its rows once '{field}' has passed"),
+            Some(field) => expiry(field),
             None => "no longer deletes expired rows".into(),
         };
         add(true, what);
@@ -209,6 +209,11 @@ fn fields(name: &str, old: &Table, new: &Table, out: &mut Vec<Change>) {
     for (field, _) in old.fields.iter().filter(|(f, _)| new.field(f).is_none()) {
         add(false, format!("removes the field '{field}'"));
     }
+}
+
+/// Describes the expiry that a table gains.
+pub(super) fn expiry(field: &str) -> String {
+    format!("deletes its rows once '{field}' has passed")
 }
 
 fn indexes(name: &str, old: Option<&Table>, new: &Table, out: &mut Vec<Change>) {

@@ -4,6 +4,8 @@
 //! Rows are deleted in batches, oldest first. A batch that fails is retried with fewer rows, until
 //! the failure is down to a single one. Later batches start after that row, and a retry starts over
 //! from the oldest. Only such failures store a record, and losing it just repeats them.
+//!
+//! Nothing expires while a migration is unfinished, because that may be about to change the times.
 
 use std::ops::Bound;
 
@@ -14,7 +16,7 @@ use flower_api::{
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::Due;
+use super::{Due, migration};
 use crate::{
     Deployment, Direction, Space, View, ViewError,
     data::{
@@ -168,7 +170,7 @@ impl Index {
     }
 }
 
-/// The next batch of a table, if any of its rows has a time.
+/// The next batch of a table, if any of its rows has a time and no migration is unfinished.
 ///
 /// # Errors
 /// If the state cannot be read.
@@ -177,6 +179,9 @@ pub fn next(
     deployment: &Deployment,
     table: &str,
 ) -> std::result::Result<Option<Due>, ViewError> {
+    if migration::next(view, deployment)?.is_some() {
+        return Ok(None);
+    }
     let progress = Progress::read(view, table)?;
     let index = Index::of(deployment, table);
     let range = index.range(&progress, f64::INFINITY);
@@ -205,9 +210,11 @@ pub(crate) struct Batch<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// `None` if the table's rows no longer expire.
+    /// `None` if the table's rows no longer expire, or a migration has started.
     pub fn open(tx: &mut Transaction, table: &'a str) -> Result<Option<Self>> {
-        if !tables(&tx.deployment.manifest).any(|name| name == table) {
+        if !tables(&tx.deployment.manifest).any(|name| name == table)
+            || migration::is_unfinished(tx)?
+        {
             return Ok(None);
         }
         let mut batch = Self {

@@ -146,6 +146,16 @@ impl Batch {
     }
 }
 
+/// Whether any migration has rows left.
+pub(super) fn is_unfinished(tx: &mut Transaction) -> Result<bool> {
+    for migration in &tx.deployment.clone().manifest.migrations {
+        if progress_of(tx, &migration.name)?.is_some_and(|progress| progress.until.is_some()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 fn progress_of(tx: &mut Transaction, name: &str) -> Result<Option<Progress>> {
     let record = tx.read(Space::Meta, &key(name))?;
     Ok(record.as_deref().map(decode).transpose()?)
