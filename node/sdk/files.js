@@ -47,6 +47,7 @@ export function fileDeclaration({ t, table, refuseUnknown, register }) {
     }
     const taken = Object.keys(own).find((field) => field in fields);
     if (taken) throw new TypeError(`${where}: every file has the field '${taken}'; remove it from fields`);
+    if (options.expires === "createdAt") throw new TypeError(`${where}: files would expire as soon as they are created; add a time field for expires`);
     const lowercase = /** @type {string[] | undefined} */ (types)?.map((type) => type.toLowerCase());
     const spec = { maxBytes, types: lowercase, upload: allowOf("upload"), read: allowOf("read") };
     const declared = table(name, { ...own, ...fields }, tableOptions);

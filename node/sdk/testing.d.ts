@@ -37,7 +37,7 @@ export interface TestApp<C = Client> {
   token(claims: Claims): Promise<string>;
   /** Creates a partition unless it exists, and returns its backend client. */
   createPartition(name: string): Promise<C>;
-  /** Requests an endpoint. `path` starts with its name, as in `hooks/github?id=1`. Redirects are not followed. */
+  /** Requests an endpoint. `path` starts with its name, as in `hooks/github?id=1`, or with a slash if it is mounted. Redirects are not followed. */
   endpoint(path: string, request?: RequestInit & { partition?: string }): Promise<Response>;
   /** Replaces the `fetch` option. */
   mockFetch(handler: FetchMock | undefined): void;

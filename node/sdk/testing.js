@@ -195,7 +195,7 @@ async function attach(node, mock, variables) {
       return clients[0].partition(name);
     },
     endpoint(path, { partition = "_", ...request } = {}) {
-      return fetch(`${url}/v1/p/${partition}/http/${path}`, { redirect: "manual", ...request });
+      return fetch(path.startsWith("/") ? url + path : `${url}/v1/p/${partition}/http/${path}`, { redirect: "manual", ...request });
     },
     mockFetch(handler) {
       mock.handler = handler;

@@ -11,6 +11,7 @@ pub(crate) mod media;
 mod rows;
 mod store;
 mod sweep;
+mod ticket;
 mod upload;
 
 use std::sync::Arc;

@@ -93,6 +93,7 @@ await test("actions and files", async (t) => {
     assert.ok((await bytesOf(response)).equals(LARGE));
     const part = await fetch(`${url}?id=${id}`, { headers: { range: "bytes=5-6" } });
     assert.deepEqual([part.status, await bytesOf(part)], [206, LARGE.subarray(5, 7)]);
+    assert.equal((await fetch(`${url}?id=${id}`, { headers: { range: `bytes=${LARGE.length}-` } })).status, 416);
     assert.equal((await fetch(`${url}?id=1`)).status, 404);
   });
 

@@ -6,6 +6,7 @@ import { createConnection } from "node:net";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect, uuidv7 } from "../../sdk/client/client.js";
 import { eventually, startDev } from "./dev-cluster.mjs";
 import { APP, app, bytesOf, fileStore, refusal, relay, sample, sha256, user } from "./files-support.mjs";
@@ -200,10 +201,15 @@ await test("files in two groups", async (t) => {
     const again = await Promise.all(dev.nodes().map(({ url }) => connect(url).upload("blobs", sample(300_000), { name: "once", key })));
     assert.deepEqual(again, [id, id]);
     await assert.rejects(db.upload("blobs", sample(300_001), { name: "once", key }), { code: "key-reused" });
+    await assert.rejects(db.upload("blobs", sample(300_000), { name: "once", type: "a/b", key }), { code: "key-reused" });
+    const [draft, until] = [{ key: uuidv7() }, Date.now() + 3_600_000];
+    const drafted = await db.upload("drafts", "x", { ...draft, fields: { until } });
+    assert.equal(await db.upload("drafts", "x", { ...draft, fields: { until } }), drafted);
+    await assert.rejects(db.upload("drafts", "x", { ...draft, fields: { until: until + 1 } }), { code: "key-reused" });
     const racing = { name: "once", key: uuidv7() };
     const [first, second] = await Promise.all(dev.nodes().map(({ url }) => connect(url).upload("blobs", "race", racing)));
     assert.equal(first, second);
-    assert.deepEqual([(await list("blobs")).filter(({ name }) => name === "once").length, store.objects().length], [2, before + 2]);
+    assert.deepEqual([(await list("blobs")).filter(({ name }) => name === "once").length, store.objects().length], [2, before + 3]);
   });
 
   await t.test("a signal cancels an upload, and many uploads take turns", async () => {
@@ -235,6 +241,25 @@ await test("files in two groups", async (t) => {
     await assert.rejects(small.upload("blobs", sample(31)), { code: "file-quota-exceeded" });
     const { quota, usage } = (await dev.json("partition list")).partitions.find(({ name }) => name === "small");
     assert.deepEqual([quota, usage.fileBytes], [{ fileBytes: 100, watches: 5 }, 70]);
+  });
+
+  await t.test("an upload does not land in a new partition with the name of its own", async () => {
+    await dev.flower("partition create reused --group 1");
+    const reused = db.partition("reused");
+    const revision = async () => (await fetch(`${dev.url}/v1/p/reused/q/list`, { method: "POST", body: '{"kind":"blobs"}', headers: { "flower-read": "fresh" } })).headers.get("flower-revision");
+    await eventually(() => reused.upload("blobs", "first"));
+    const [before, { readable, writable }] = [await revision(), new TransformStream()];
+    const [writer, upload] = [writable.getWriter(), reused.upload("blobs", readable).catch((error) => error)];
+    await writer.write(sample(30));
+    // The node writes the upload's ticket after 200 ms.
+    await sleep(300);
+    await eventually(async () => assert.notEqual(await revision(), before));
+    await dev.flower("partition delete reused --confirm reused");
+    await dev.flower("partition create reused --group 0");
+    await eventually(() => app(reused).list("blobs"));
+    await writer.close();
+    assert.equal((await upload).code, "unknown-partition");
+    assert.deepEqual(await app(reused).list("blobs"), []);
   });
 
   await t.test("an object that is changed or lost never passes for the file", async () => {
@@ -282,6 +307,9 @@ await test("files in two groups", async (t) => {
   await t.test("a deployment cannot orphan files or invent them", async () => {
     const plain = APP.replace(/^files\("blobs".*/m, 'table("blobs", { name: t.text() });');
     assert.match(await dev.deploy(plain, 3), /blobs/);
+    assert.match(await dev.deploy(APP.replace('expires: "until"', 'expires: "createdAt"'), 3), /as soon as they are created/);
+    dev.write("rows.csv", "name,type,size,sha256,createdAt,__object\na,a/b,0,0,1800000000000,x\n");
+    assert.match(await dev.flower("import --table blobs rows.csv", 3), /created by an upload/);
     assert.match(await dev.deploy(APP.replace("2 ** 31", "2 ** 40"), 3), /maxBytes/);
     assert.match(await dev.deploy(APP.replace('read: "anyone"', "read: async () => true"), 3), /synchronous/);
   });

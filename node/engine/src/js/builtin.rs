@@ -24,6 +24,7 @@ static FUNCTIONS: LazyLock<BTreeMap<String, Function>> = LazyLock::new(|| {
     ]));
     let declarations = json!({
         "__actions.job": { "kind": "mutation", "internal": true },
+        "__files.begin": { "kind": "mutation", "internal": true },
         "__files.check": { "kind": "query", "internal": true },
         "__files.insert": { "kind": "mutation", "internal": true },
         "__files.open": { "kind": "query", "internal": true },

@@ -78,6 +78,8 @@
     },
     // Each returns null if the kind or the file does not exist.
     handlers: {
+      // Its only effect is its receipt.
+      "__files.begin": () => true,
       /** @type {(db: Database, upload: Upload) => unknown} */
       "__files.check": (_, upload) => admit(upload, 0)?.limit ?? null,
       /** @type {(tx: Database, upload: Upload) => unknown} */

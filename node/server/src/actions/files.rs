@@ -154,7 +154,11 @@ impl Access<'_> {
         let Some(file) = self.open(id).await? else {
             return Ok(Value::Null);
         };
-        let (range, mut headers) = (file.range(range)?, file.headers(false));
+        let Ok(range) = file.range(range) else {
+            let headers = [("content-range", format!("bytes */{}", file.size))];
+            return Ok(json!({ "status": 416, "headers": headers, "body": null }));
+        };
+        let mut headers = file.headers(false);
         let status = if range.is_some() { 206 } else { 200 };
         let part = range.as_ref().map(|range| file.content_range(range));
         let part = part.and_then(|text| HeaderValue::try_from(text).ok());

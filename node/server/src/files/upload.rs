@@ -16,7 +16,6 @@ use flower_api::{
 };
 use futures::{StreamExt, stream::BoxStream};
 use ring::digest::{Context, SHA256, digest};
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -24,6 +23,7 @@ use super::{
     Files, Result, media, overloaded,
     rows::{Access, Reply, Rows, Who},
     store::StoreError,
+    ticket,
 };
 use crate::net::problem::malformed;
 
@@ -137,12 +137,19 @@ pub(crate) struct Uploaded {
     pub replayed: bool,
 }
 
-/// What identifies the file of an earlier upload.
-#[derive(Deserialize)]
-struct Earlier {
-    name: String,
-    size: u64,
-    sha256: String,
+/// Whether a stored value has all that was given. Storing adds defaults, and drops nulls.
+fn has_values(stored: &Value, given: &Value) -> bool {
+    match given {
+        Value::Null => true,
+        Value::Number(number) => stored.as_f64() == number.as_f64(),
+        Value::Object(fields) => {
+            (fields.iter()).all(|(name, value)| has_values(&stored[name], value))
+        }
+        Value::Array(items) => stored.as_array().is_some_and(|all| {
+            all.len() == items.len() && all.iter().zip(items).all(|(a, b)| has_values(a, b))
+        }),
+        _ => stored == given,
+    }
 }
 
 /// The body of an upload.
@@ -255,14 +262,12 @@ impl Source<'_> {
 
     /// Reads the rest of the body, and returns `row` if that is the same file.
     async fn replay(mut self, row: Reply) -> Result<Uploaded> {
-        let earlier: Option<Earlier> = row.decode()?;
+        let earlier: Value = row.decode()?;
         self.limit = u64::MAX;
-        let size = earlier.as_ref().map_or(0, |earlier| earlier.size);
+        let size = earlier["size"].as_u64().unwrap_or(0);
         while self.size <= size && self.block().await?.len() == BLOCK_BYTES {}
-        let is_same = earlier.is_some_and(|earlier| {
-            earlier.sha256 == self.sha256() && self.upload.fields["name"] == earlier.name
-        });
-        match is_same {
+        let given = Value::Object(self.upload.fields.clone());
+        match earlier["sha256"] == self.sha256() && has_values(&earlier, &given) {
             true => Ok(Uploaded {
                 row,
                 replayed: true,
@@ -309,7 +314,15 @@ impl Files {
         source.limit = upload.admit(rows, upload.length.unwrap_or(0)).await?;
         let name = self.new_name();
         let object = format!("{}/{name}", self.folder_of(&rows.partition)?);
-        self.write_object(&object, &mut source).await?;
+        let (ticket, begun) = (format!("ticket.{name}"), self.group.now());
+        let written = ticket::issue_during(rows, &ticket, self.write_object(&object, &mut source));
+        let has_ticket = written.await.map_err(|why| upload.explain(why))?;
+        // An older ticket may have expired. The sweep removes the object of an upload that fails here.
+        let age_ms = (self.group.now() - begun).as_millis() as u64;
+        if has_ticket && age_ms < self.group.settings.retention_ms / 2 {
+            let checked = ticket::check(rows, &ticket).await;
+            checked.map_err(|why| upload.explain(why))?;
+        }
         let key = upload.lasting_key().unwrap_or(format!("file.{name}"));
         let args = upload.args(source.size, &source.sha256(), &object);
         let problem = match rows.mutate("__files.insert", &key, &args).await {

@@ -133,7 +133,9 @@ impl Identity {
             {
                 let claim = &front.0.settings.users.partition_claim;
                 let hint = match user.partitions.first() {
-                    Some(name) if Partition::new(name).is_ok() => format!("; it grants '{name}'"),
+                    Some(name) if Partition::new(name).is_ok() => {
+                        format!("; it grants '{:.200}'", user.partitions.join("', '"))
+                    }
                     Some(name) => format!(
                         "; '{name:.80}' is not a valid partition name, see \
                          FLOWER_JWT_ESCAPE_PARTITIONS"

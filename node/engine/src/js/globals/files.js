@@ -33,8 +33,8 @@
   actions.methods.writeFile = async (declaration, body, options = {}) => {
     const kind = checked("writeFile", declaration, options, ["name", "type", "fields"]);
     if (body === undefined || body === null) throw new TypeError("ctx.writeFile() takes the file's bytes; pass '' for an empty file");
-    // An error page must not become the file.
-    if (body instanceof Response && !body.ok) throw new TypeError(`ctx.writeFile(): the response has status ${body.status}`);
+    // Neither an error page nor a part must become the file.
+    if (body instanceof Response && (!body.ok || body.status === 206)) throw new TypeError(`ctx.writeFile(): the response has status ${body.status}`);
     const isMessage = body instanceof Request || body instanceof Response;
     const given = isMessage ? { content: actions.contentOf(body), type: body.headers.get("content-type") } : actions.bodies.extract(body);
     const { name = body instanceof File ? body.name : "", type = given.type ?? "", fields = {} } = options;
@@ -53,6 +53,8 @@
     const kind = checked("readFile", declaration, options, ["range"]);
     const range = rangeHeader(options.range ?? null);
     const response = await actions.ask({ op: "file", method: "read", kind, file: text("readFile", "the id", id), range });
+    // Only a client's header gets a response that says so, because that of a mistake would read as an empty file.
+    if (response?.status === 416 && typeof options.range !== "string") throw new RangeError("ctx.readFile(): the range lies outside the file");
     return response && actions.responseFrom(response);
   };
 

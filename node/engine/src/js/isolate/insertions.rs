@@ -43,6 +43,9 @@ pub(super) fn run(transaction: &mut Transaction, function: &str, args: Value) ->
     else {
         return None;
     };
+    if transaction.deployment.manifest.files.contains_key(&table) {
+        return None;
+    }
     let rows: Vec<Row> = writes.into_iter().map(row).collect::<Option<_>>()?;
     let insert = |row| transaction.insert_row(0, &table, row).ok();
     let Some(ids) = rows.into_iter().map(insert).collect() else {
