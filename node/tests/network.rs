@@ -50,7 +50,7 @@ impl Connection {
     }
 
     fn assert_served(&mut self) {
-        assert_eq!(self.request("GET /missing", "").0, 404);
+        assert_eq!(self.request("GET /v1/missing", "").0, 404);
     }
 
     fn assert_closed(&mut self) {
@@ -170,7 +170,7 @@ fn idle_connections_outlive_slow_request_heads() {
     let mut slow_first = Connection::open("127.0.0.1", default.base);
     std::thread::sleep(Duration::from_secs(1));
     for connection in [&mut slow, &mut slow_first] {
-        connection.send("GET /missing HTTP/1.1\r\nhost: local");
+        connection.send("GET /v1/missing HTTP/1.1\r\nhost: local");
     }
     expiring.assert_closed();
     slow.assert_closed();

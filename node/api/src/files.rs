@@ -85,7 +85,7 @@ pub struct SetFileQuota {
 pub struct Maintain {
     /// Identifies the request.
     pub id: String,
-    /// What to do.
+    /// The task to run.
     pub task: Task,
     /// The only partition to work on; all if absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]

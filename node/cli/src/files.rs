@@ -89,7 +89,7 @@ async fn run(
     showing("reading the file store", poll).await
 }
 
-/// What has gone wrong, if anything.
+/// The error to report, if any.
 fn complaint(outcome: &Outcome, task: Task) -> Option<String> {
     let mut all = outcome.errors.clone();
     if task == Task::Check {

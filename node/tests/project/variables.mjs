@@ -54,6 +54,7 @@ await test("missing variables", async (t) => {
     await flower("deploy", files.path("plain.js"));
     await assert.rejects(flower("deploy", "--rollback"), /needs a value for API_KEY/);
     files.write(".env", dotenv(service));
-    await flower("deploy", "--rollback");
+    // `flower dev` deploys when the file changes, which can overtake the rollback.
+    await until(() => flower("deploy", "--rollback").then(() => true, ({ message }) => void assert.match(message, /stale-deployment/)));
   });
 });

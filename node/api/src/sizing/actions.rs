@@ -22,7 +22,7 @@ pub struct ActionPlan {
     pub data_bytes: u64,
     /// The heaps of actions that cannot be replayed. One such heap is allowed even if it is larger.
     pub own_heaps_bytes: u64,
-    /// What the limit has beyond all of this.
+    /// The memory that the limit leaves beyond this plan.
     unused_bytes: u64,
 }
 

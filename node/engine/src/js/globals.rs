@@ -152,8 +152,8 @@ impl Globals {
         }
     }
 
-    /// What the web APIs of actions may take beyond the heap limit, so that they leave a bundle as
-    /// much room as release 0.2.0 did.
+    /// The memory that the web APIs of actions may take beyond the heap limit, so that they leave a
+    /// bundle as much room as release 0.2.0 did.
     pub fn allowance_bytes(&self) -> u64 {
         let parts = [(ACTIONS, 384 << 10), (STREAMS, 576 << 10)].into_iter();
         let present = parts.filter(|(group, _)| self.groups & group != 0);

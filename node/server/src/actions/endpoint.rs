@@ -45,7 +45,7 @@ pub(crate) struct Transport {
     pub stall_timeout: Option<Duration>,
 }
 
-/// What an action shares with the request that started it.
+/// The state that an action shares with the request that started it.
 #[derive(Default)]
 pub(super) struct Link {
     reply: Mutex<Option<oneshot::Sender<Result<Reply, Failed>>>>,

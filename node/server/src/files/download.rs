@@ -61,7 +61,7 @@ struct Turn {
 struct Pump {
     files: Arc<Files>,
     key: String,
-    /// What remains.
+    /// The remaining bytes.
     range: Range<u64>,
     /// The hash so far and the expected one, if the whole file is read.
     hash: Option<(Context, String)>,

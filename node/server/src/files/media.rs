@@ -12,7 +12,7 @@ use crate::net::problem::malformed;
 /// In UTF-16 code units, like the limits of other text fields.
 const MAX_NAME_LENGTH: usize = 255;
 const BINARY: &str = "application/octet-stream";
-/// What RFC 8187 does not allow in a parameter, and a little more.
+/// The characters that RFC 8187 does not allow in a parameter, and a few more.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'.').remove(b'-').remove(b'_');
 
 pub(super) fn check_name(name: &str) -> Result<&str> {

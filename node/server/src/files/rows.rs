@@ -175,7 +175,7 @@ impl Rows {
     }
 }
 
-/// What a caller wants to do with a file.
+/// A kind of access to a file.
 #[derive(Clone, Copy)]
 pub(super) enum Access {
     Upload,

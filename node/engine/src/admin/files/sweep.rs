@@ -66,7 +66,7 @@ pub struct Span {
 pub struct Restorable {
     /// The configured retention.
     pub retention_ms: u64,
-    /// What the archives of all groups hold, which can be much older.
+    /// The times that the archives of all groups cover, which can be much older.
     pub spans: Vec<Span>,
 }
 
@@ -83,7 +83,7 @@ pub struct Sweep {
     pub backups: Option<Restorable>,
 }
 
-/// What becomes of a mark.
+/// The decision about a mark.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// It stays.

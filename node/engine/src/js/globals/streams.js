@@ -30,7 +30,7 @@
     number = ++lastPipe;
     /** @type {Uint8Array[]} */
     #chunks = [];
-    /** What has been written since the node last had room. */
+    /** The bytes written since the node last had room. */
     #bytes = 0;
 
     /** @param {object} [fields] */
