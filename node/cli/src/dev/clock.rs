@@ -120,7 +120,7 @@ impl TestClock {
 }
 
 /// The earliest due time of any timer, schedule, expiry or scheduled action in any partition;
-/// `u64::MAX` if there is none. A running action counts as due.
+/// `u64::MAX` if nothing is pending. A running action counts as due.
 fn next_due(view: &Arc<dyn View>, declarations: &mut Declarations) -> Result<u64, ViewError> {
     let mut named = List::Tenancies.page::<Tenancy>(&**view, "", usize::MAX)?;
     named.retain(|(_, tenancy)| tenancy.state.serves());

@@ -5,7 +5,7 @@
  * @typedef {{ rows: readonly Row[], cursor: string | null }} RangePage
  * @typedef {(row: Row) => unknown} Test
  * @typedef {{ table: string, index: string, values: boolean }} Source With `values`, the index of a derived value.
- * @typedef {{ desc: boolean, skip: number, limit: number, test: Test | undefined }} Scan A limit of -1 is none.
+ * @typedef {{ desc: boolean, skip: number, limit: number, test: Test | undefined }} Scan A limit of -1 means unlimited.
  * @typedef {[table: string, index: string, request: string]} Target
  * @typedef {object} RangeHost The functions of host.rs.
  * @property {(...args: [...Target, desc: boolean, limit: number]) => number} open

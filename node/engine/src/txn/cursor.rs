@@ -88,7 +88,7 @@ pub(crate) struct Cursor {
     merge: Option<Box<Merge>>,
 }
 
-/// What a scan reads.
+/// The input of a scan.
 struct Scan<'a> {
     version: Version,
     space: Space,

@@ -197,7 +197,7 @@ impl Pending {
         }
     }
 
-    /// The next request to finish; `None` if there is none.
+    /// The next request to finish; `None` if nothing is pending.
     pub async fn next(&mut self) -> Option<Completion> {
         let (completion, _) = self.next_described().await?;
         Some(completion)

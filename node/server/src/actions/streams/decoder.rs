@@ -135,7 +135,7 @@ struct Input {
     has_ended: bool,
 }
 
-/// A reader of that input, which fails with `WouldBlock` while there is none.
+/// A reader of that input, which fails with `WouldBlock` while it is empty.
 struct Feed {
     input: Arc<Mutex<Input>>,
     lent: Bytes,
