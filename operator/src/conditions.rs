@@ -290,6 +290,7 @@ reasons! {
     Archived,
     WaitingForSnapshot,
     ArchivingFailed,
+    BackupKeyMissing,
     BackupGap,
     DrillPassed,
     WaitingForDrill,

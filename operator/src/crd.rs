@@ -12,6 +12,7 @@ pub mod autoscaling;
 pub mod backup;
 pub mod capacity;
 pub mod containers;
+pub mod encryption;
 pub mod end_users;
 pub mod expose;
 pub mod files;

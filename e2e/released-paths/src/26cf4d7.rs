@@ -24,7 +24,7 @@ members!(flower_api::admin::AdminError { code });
 fields!(flower_api::admin::Endpoint { 0: _ });
 items!(flower_api::backup { BackupStatus DISABLED Drill Job MAX_NAME_BYTES Phase Provider Restore Restored Snapshot Store TakeBackup Target Window path });
 items!(flower_api::backup::path { BACKUP RESTORE });
-fields!(flower_api::backup::Store { url: _, endpoint: _, region: _, credentials_dir: _, workload_identity: _ });
+fields!(flower_api::backup::Store { url: _, endpoint: _, region: _, credentials_dir: _, workload_identity: _, .. }); // A format that grows.
 members!(flower_api::backup::Store { check });
 variants!(flower_api::backup::Provider { E::S3 | E::Gcs | E::Azure | E::Directory });
 fields!(flower_api::backup::TakeBackup { name: _, verify: _ });
@@ -683,7 +683,7 @@ items!(flower_operator::crd { API_VERSION App Auth Bundle Cache CacheMode Config
 items!(flower_operator::crd::backup { ArchiveStatus Backup BackupPhase FlowerBackup FlowerBackupSpec FlowerBackupStatus GroupSnapshot RecoverableWindow Restore Store });
 fields!(flower_operator::crd::backup::Store { url: _, endpoint: _, region: _, secret_name: _, workload_identity: _, claim_name: _ });
 fields!(flower_operator::crd::backup::Backup { store: _, schedule: _, drill_schedule: _, retention: _, archive_interval: _, .. }); // Extended in 0.2.0.
-fields!(flower_operator::crd::backup::Restore { store: _, cluster_id: _, time: _, revision: _ });
+fields!(flower_operator::crd::backup::Restore { store: _, cluster_id: _, time: _, revision: _, .. }); // A format that grows.
 fields!(flower_operator::crd::backup::RecoverableWindow { recoverable_from: _, recoverable_to: _, .. }); // A format that grows.
 fields!(flower_operator::crd::backup::ArchiveStatus { recoverable_from: _, recoverable_to: _, last_snapshot_at: _, last_drill_at: _, drill_error: _, error: _, .. }); // A format that grows.
 fields!(flower_operator::crd::backup::FlowerBackupSpec { cluster_name: _ });

@@ -34,7 +34,7 @@ members!(flower_api::backup::Archives { successor lineage });
 variants!(flower_api::backup::Lineage { E::Empty | E::Newest {0: _} | E::Ambiguous {0: _} });
 fields!(flower_api::backup::ListArchives { store: _ });
 fields!(flower_api::backup::Source { cluster: _, revision: _, time_ms: _, restored_at_ms: _ });
-fields!(flower_api::backup::Store { url: _, endpoint: _, region: _, credentials_dir: _, workload_identity: _ });
+fields!(flower_api::backup::Store { url: _, endpoint: _, region: _, credentials_dir: _, workload_identity: _, .. }); // A format that grows.
 members!(flower_api::backup::Store { check });
 variants!(flower_api::backup::Provider { E::S3 | E::Gcs | E::Azure | E::Directory });
 fields!(flower_api::backup::TakeBackup { name: _, verify: _ });
@@ -611,7 +611,7 @@ fields!(flower_operator::crd::autoscaling::ScalingStatus { groups: _, memory: _,
 items!(flower_operator::crd::backup { ArchiveStatus Backup BackupPhase FlowerBackup FlowerBackupSpec FlowerBackupStatus GroupSnapshot RecoverableWindow Restore RestoreStatus RestoredGroup Store });
 fields!(flower_operator::crd::backup::Store { url: _, endpoint: _, region: _, secret_name: _, workload_identity: _, claim_name: _ });
 fields!(flower_operator::crd::backup::Backup { store: _, schedule: _, drill_schedule: _, retention: _, archive_interval: _, auto_restore: _, .. }); // A format that grows.
-fields!(flower_operator::crd::backup::Restore { store: _, cluster_id: _, time: _, revision: _ });
+fields!(flower_operator::crd::backup::Restore { store: _, cluster_id: _, time: _, revision: _, .. }); // A format that grows.
 fields!(flower_operator::crd::backup::RestoreStatus { source: _, groups: _, warnings: _ });
 fields!(flower_operator::crd::backup::RestoredGroup { group: _, time: _, revision: _ });
 fields!(flower_operator::crd::backup::RecoverableWindow { recoverable_from: _, recoverable_to: _, .. }); // A format that grows.

@@ -1,5 +1,6 @@
 //! Admin API for backups and restores. Times are Unix milliseconds.
 
+pub mod encryption;
 mod lineage;
 
 use serde::{Deserialize, Serialize};
@@ -56,6 +57,9 @@ pub struct Store {
     pub credentials_dir: Option<String>,
     /// Allows credentials from the environment and the cloud's metadata service.
     pub workload_identity: bool,
+    /// A file on the node with the archive's [encryption] keys. Version 0.2.0 refuses the field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys_file: Option<String>,
 }
 
 /// A kind of object store.
@@ -283,6 +287,11 @@ pub struct BackupStatus {
     pub enabled: bool,
     /// Whether this release takes [`Schedules`]. Every member reports it.
     pub live_schedules: bool,
+    /// Whether this release takes `FLOWER_BACKUP_KEYS_FILE`. Every member reports it.
+    pub can_encrypt: bool,
+    /// The keys, if the leader has a key file or the archive is encrypted.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<encryption::EncryptionStatus>,
     /// The changes to the schedules, once they are known to be in the store.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub schedules: Option<Schedules>,

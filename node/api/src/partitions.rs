@@ -17,8 +17,8 @@ use crate::{
 pub use canary::{CanaryInfo, CanaryList, InspectCanaries, MAX_CANARIES, StartCanaries};
 pub use quota::{MAX_QUOTA, Quota, QuotaSet, SetQuota, TenantInfo, TenantList, Usage};
 pub use restore::{
-    MAX_OMITTED_TIMERS, OfRestore, PartitionRestore, RestorePartition, RestorePhase, RestoreReport,
-    check_restore_id,
+    ArchiveSearch, MAX_OMITTED_TIMERS, OfRestore, PartitionRestore, RestorePartition,
+    RestorePartitionFrom, RestorePhase, RestoreReport, check_restore_id,
 };
 pub use shrink::{Shrink, Shrunk};
 pub use space::{CopySize, SPACE_SETTING, Volume};
@@ -51,6 +51,8 @@ pub mod path {
     pub const QUOTA: &str = "/v1/admin/partitions/quota";
     /// Takes [`RestorePartition`](super::RestorePartition).
     pub const RESTORE: &str = "/v1/admin/partitions/restore";
+    /// Takes [`RestorePartitionFrom`](super::RestorePartitionFrom).
+    pub const RESTORE_FROM: &str = "/v1/admin/partitions/restore/from";
     /// Takes [`OfRestore`](super::OfRestore), and returns the replaced data to the partition.
     pub const UNDO_RESTORE: &str = "/v1/admin/partitions/restore/undo";
     /// Takes [`OfRestore`](super::OfRestore), and deletes the replaced data.

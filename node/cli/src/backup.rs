@@ -1,12 +1,14 @@
 //! `flower backup`: takes, verifies and lists backups.
 
+mod keys;
+
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use flower_api::{
     ClusterId, GroupId,
     admin::{AdminApi, AdminError},
-    backup::{Job, Phase, Snapshot, Source, TakeBackup, Window},
+    backup::{Job, Phase, Snapshot, Source, TakeBackup, Window, encryption::NeededKey},
     report::Role,
 };
 use flower_server::backup::{
@@ -40,6 +42,8 @@ enum Action {
     Status(AdminTarget),
     /// List the windows and snapshots in an archive. Needs no running node.
     List(StoreArgs),
+    /// Check a file of encryption keys, and show the id of each key.
+    Keys(keys::KeysArgs),
 }
 
 #[derive(Debug, Args)]
@@ -57,6 +61,7 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
         Action::Verify(at) => (at, None, true),
         Action::Status(at) => return show_status(&at, output).await,
         Action::List(store) => return list(&store, output).await,
+        Action::Keys(args) => return keys::show_ids(&args, output),
     };
     let name = name.unwrap_or_else(|| uuid::Uuid::now_v7().to_string());
     let job = complete(&target, &TakeBackup { name, verify }).await?;
@@ -174,6 +179,7 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
             "Gaps"
         ));
     }
+    status.encryption.iter().for_each(keys::show_status);
     for why in &status.warnings {
         print::line(format!("{:<15}{why}", "Warning"));
     }
@@ -188,6 +194,7 @@ struct Timeline {
     recovery: u32,
     windows: Vec<Window>,
     snapshots: Vec<Snapshot>,
+    needed_keys: Vec<NeededKey>,
     damage: Vec<String>,
     warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -210,6 +217,7 @@ async fn timelines(store: &StoreArgs) -> anyhow::Result<Vec<Timeline>> {
                     recovery,
                     windows: catalog.windows(),
                     snapshots: catalog.snapshots(),
+                    needed_keys: catalog.needed_keys(),
                     damage: catalog.damage(),
                     warnings: catalog.ambiguous_times(),
                     restored_from: restored_from.clone(),
@@ -243,6 +251,7 @@ async fn list(store: &StoreArgs, output: Output) -> Result<(), Failure> {
         for snapshot in &one.snapshots {
             print::line(format!("  Snapshot     {}", describe(snapshot)));
         }
+        keys::show_needed(&one.needed_keys);
         for why in &one.warnings {
             print::line(format!("  Warning      {why}"));
         }

@@ -46,6 +46,9 @@ pub(super) struct StoreArgs {
     /// Allow credentials from the environment and the cloud's metadata service.
     #[arg(long)]
     workload_identity: bool,
+    /// File with the keys of an encrypted archive, one per line. Listing needs none.
+    #[arg(long, value_name = "FILE")]
+    keys_file: Option<String>,
 }
 
 impl StoreArgs {
@@ -56,6 +59,7 @@ impl StoreArgs {
             region: self.region.clone(),
             credentials_dir: self.credentials_dir.clone(),
             workload_identity: self.workload_identity,
+            keys_file: self.keys_file.clone(),
         })
     }
 }

@@ -3,13 +3,17 @@
 //! The leader archives the log and takes snapshots. All progress is recorded in the archive, and
 //! only the group's id is replicated, so backups need no feature level.
 
+mod ancestry;
 mod archiver;
 mod audit;
 pub mod catalog;
 mod clock;
 mod download;
+mod encryption;
 mod format;
 mod job;
+mod key_history;
+mod keys;
 mod leader;
 pub mod lineage;
 mod maintenance;
@@ -38,6 +42,7 @@ use flower_api::{
 };
 use flower_engine::{Space, View, key::meta, partition::removal};
 use parking_lot::Mutex;
+use rand::rngs::StdRng;
 
 use crate::{
     config::BackupSettings,
@@ -46,6 +51,7 @@ use crate::{
     partition::write::route::Router,
 };
 use catalog::Document;
+pub use encryption::read_keys;
 use format::{HEAD, Head};
 pub(crate) use job::Tracker;
 use leader::Leader;
@@ -82,6 +88,7 @@ impl Backups {
             router: router.clone(),
             settings,
             root: Mutex::default(),
+            salts: Mutex::new(env.seeds.child("backup salts").rng()),
             uploaded_bytes: AtomicU64::new(0),
         });
         let backups = Arc::new(Self {
@@ -122,6 +129,7 @@ impl Backups {
                 .or_else(|| restored_from(view)),
             enabled: self.archive.is_some(),
             live_schedules: true,
+            can_encrypt: true,
             uploaded_bytes: self
                 .archive
                 .as_ref()
@@ -189,6 +197,7 @@ struct Archive {
     router: Router,
     settings: BackupSettings,
     root: Mutex<Option<Folder>>,
+    salts: Mutex<StdRng>,
     uploaded_bytes: AtomicU64,
 }
 

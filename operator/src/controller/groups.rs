@@ -176,10 +176,29 @@ pub(super) fn setting<'a>(groups: &'a [Group], variable: &'a str) -> impl Iterat
 
 /// Why the variable for `field` cannot be added yet. Older nodes refuse to start with it.
 pub(super) fn postponed(groups: &[Group], variable: &str, field: &str) -> Option<Hold> {
+    let supported = support(groups, |report| report.backup.is_some());
+    postponed_unless(groups, variable, field, supported)
+}
+
+/// Like [`postponed`], for encryption. Empty nodes count too, as they may need the keys to restore.
+pub(super) fn postponed_encryption(groups: &[Group]) -> Option<Hold> {
+    let reports = groups.iter().flat_map(|group| group.observed.reports());
+    let backups = reports.filter_map(|(_, report)| report.backup.as_ref());
+    let supported = backups.map(|backup| backup.can_encrypt).min();
+    let variable = mounts::KEYS_VARIABLE;
+    postponed_unless(groups, variable, "backup.encryption", supported)
+}
+
+fn postponed_unless(
+    groups: &[Group],
+    variable: &str,
+    field: &str,
+    supported: Option<bool>,
+) -> Option<Hold> {
     if setting(groups, variable).max() != Some(false) {
         return None;
     }
-    match support(groups, |report| report.backup.is_some()) {
+    match supported {
         Some(true) => None,
         Some(false) => Some(Hold::new(
             Reason::UpgradeRequired,

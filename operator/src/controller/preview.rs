@@ -376,6 +376,16 @@ fn protection(old: &ValidatedCluster, new: &ValidatedCluster, effects: &mut Effe
             "deleting the FlowerCluster will delete its volumes",
         );
     }
+    if let (Some(old), Some(new)) = (&old.backup, &new.backup)
+        && old.location.keys.is_some()
+        && new.location.keys.is_none()
+    {
+        let message = match old.location.store.url == new.location.store.url {
+            true => "stops backups, because an encrypted archive takes no plaintext",
+            false => "writes backups without encryption",
+        };
+        effects.add(DataAtRisk, message);
+    }
     match (&old.backup, &new.backup) {
         (Some(_), None) => effects.add(DataAtRisk, "stops backups"),
         (Some(old), Some(new)) if new.retention_seconds < old.retention_seconds => {

@@ -7,7 +7,7 @@ use super::{
     groups::Group,
     observe::observed::{AppView, AuthView},
     plan::storage,
-    validate::{ValidatedCluster, files},
+    validate::{ValidatedCluster, backup::Keys, files},
 };
 use crate::{conditions::Reason, context::Ctx, crd::App, error::Error};
 
@@ -175,9 +175,51 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
             );
         }
     }
+    all.extend(archive_access(cluster, restoring));
     all.extend(application(cluster));
     all.extend(file_credentials(cluster));
     all.extend(pod::references(&cluster.pod));
+    all
+}
+
+/// The encryption keys of backups, and what `spec.backup.previousStores` names.
+fn archive_access(cluster: &ValidatedCluster, restoring: bool) -> Vec<Reference<'_>> {
+    let mut all = Vec::new();
+    let mut add = |kind, name, field: String, key| {
+        all.push(Reference {
+            kind,
+            name,
+            field,
+            key,
+            blocks_pods: matches!(kind, Kind::Claim),
+        });
+    };
+    let backup = cluster.backup.as_ref();
+    let restore = cluster.restore.as_ref();
+    let restore = restore.filter(|one| restoring && !one.automatic);
+    let mut stores = Vec::from_iter(backup.map(|one| ("backup".to_owned(), &one.location)));
+    stores.extend(restore.map(|one| ("restore".to_owned(), &one.location)));
+    for (index, location) in backup.into_iter().flat_map(|one| &one.previous).enumerate() {
+        let field = format!("backup.previousStores[{index}]");
+        if let Some(name) = location.claim.as_deref() {
+            add(Kind::Claim, name, format!("{field}.store.claimName"), None);
+        }
+        if let Some(name) = location.secret.as_deref() {
+            add(
+                Kind::Secret,
+                name,
+                format!("{field}.store.secretName"),
+                None,
+            );
+        }
+        stores.push((field, location));
+    }
+    for (field, location) in stores {
+        if let Some(keys) = &location.keys {
+            let field = format!("{field}.encryption.secretName");
+            add(Kind::Secret, keys.secret.as_str(), field, Some(Keys::ENTRY));
+        }
+    }
     all
 }
 

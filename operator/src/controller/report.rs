@@ -16,11 +16,12 @@ use crate::{
 };
 
 /// Reasons that cause a warning event when a condition first has them.
-const RISKS: [Reason; 12] = [
+const RISKS: [Reason; 13] = [
     Reason::VariableMissing,
     Reason::StorageFull,
     Reason::VotersColocated,
     Reason::ArchivingFailed,
+    Reason::BackupKeyMissing,
     Reason::DrillFailed,
     Reason::SecretMissing,
     Reason::ClaimMissing,

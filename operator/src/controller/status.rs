@@ -6,6 +6,7 @@ mod advice;
 pub(super) mod backup;
 pub mod footprint;
 pub mod health;
+mod keys;
 mod merge;
 pub(super) mod outlook;
 mod progress;

@@ -7,7 +7,10 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::pod::{OBJECT_NAME_MESSAGE, OBJECT_NAME_RULE};
+use super::{
+    encryption::{Encryption, KeyStatus, PreviousStore},
+    pod::{OBJECT_NAME_MESSAGE, OBJECT_NAME_RULE},
+};
 
 /// The location of an archive.
 #[derive(Serialize, Deserialize, Debug, Clone, PartialEq, Eq, KubeSchema)]
@@ -47,6 +50,13 @@ pub struct Store {
 pub struct Backup {
     /// Where backups are written. Several clusters may share a location.
     pub store: Store,
+    /// Encrypts snapshots and the log. To turn it off again, also change the store's URL.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+    /// Up to 4 stores that FlowerRestores also read, for times before `store` was used.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 4))]
+    pub previous_stores: Vec<PreviousStore>,
     /// Cron schedule of snapshots, in UTC. Changing it restarts no pod.
     #[serde(default = "Backup::default_schedule")]
     #[schemars(length(max = 128))]
@@ -93,6 +103,9 @@ impl Backup {
 pub struct Restore {
     /// Where the backup is. It is only read.
     pub store: Store,
+    /// The keys of the backup, if it is encrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
     /// `status.clusterId` of the source. Required if the location holds several clusters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 64))]
@@ -147,6 +160,9 @@ pub struct RecoverableWindow {
     /// Up to 15 windows before this one, oldest first. The times between them cannot be restored.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_windows: Vec<TimeRange>,
+    /// The encryption keys of all groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<KeyStatus>,
 }
 
 /// A range of times that can be restored.
@@ -180,6 +196,9 @@ pub struct ArchiveStatus {
     /// Why that drill failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drill_error: Option<String>,
+    /// Its encryption keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<KeyStatus>,
     /// Why archiving is failing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,

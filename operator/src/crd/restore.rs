@@ -33,6 +33,8 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = Rule::new("self.clusterName == oldSelf.clusterName && self.partitionName == oldSelf.partitionName && self.time == oldSelf.time && self.withoutTimers == oldSelf.withoutTimers")
     .message("only undo and discardUndo can change; create another FlowerRestore"))]
+#[x_kube(validation = Rule::new("has(self.sourceClusterId) == has(oldSelf.sourceClusterId) && (!has(self.sourceClusterId) || self.sourceClusterId == oldSelf.sourceClusterId)")
+    .message("only undo and discardUndo can change; create another FlowerRestore"))]
 #[x_kube(validation = Rule::new("self.undo || !oldSelf.undo")
     .message("undo cannot be taken back; create another FlowerRestore"))]
 #[x_kube(validation = Rule::new("!(self.undo && self.discardUndo)")
@@ -48,6 +50,11 @@ pub struct FlowerRestoreSpec {
     /// The partition gets its last state at or before this RFC 3339 time.
     #[schemars(length(max = 64), extend("format" = "date-time"))]
     pub time: String,
+    /// The ID of a cluster that this one was restored from, to get a state that it had after the
+    /// restored point. Earlier states do not need it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 64))]
+    pub source_cluster_id: Option<String>,
     /// Timers and actions whose jobs are left out, and cron schedules whose missed run is, so that they
     /// do not repeat their damage.
     #[serde(default)]

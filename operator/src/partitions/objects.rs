@@ -82,10 +82,14 @@ impl Objects {
 
     /// Reads the FlowerCluster from the API server instead of the cache.
     pub async fn live_cluster(&self) -> Result<Option<Cluster>, Error> {
+        Ok(self.live_object().await?.and_then(Cluster::of))
+    }
+
+    /// Like [`Self::live_cluster`], with all fields.
+    pub async fn live_object(&self) -> Result<Option<FlowerCluster>, Error> {
         let name = &self.key.name;
         let object = self.api::<FlowerCluster>().get_opt(name).await;
-        let object = object.map_err(Error::kube("reading", format!("FlowerCluster {name}")))?;
-        Ok(object.and_then(Cluster::of))
+        object.map_err(Error::kube("reading", format!("FlowerCluster {name}")))
     }
 
     /// Changes `status.scaling` of the FlowerCluster. Returns false if `cached` turns out to be outdated.

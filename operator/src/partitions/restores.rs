@@ -2,6 +2,7 @@
 //! also a failed or cancelled one, so repeating a request is safe, even after the object or its
 //! partition was deleted and created again.
 
+mod archives;
 mod progress;
 
 use std::{convert::Infallible, sync::Arc};
@@ -9,7 +10,8 @@ use std::{convert::Infallible, sync::Arc};
 use flower_api::{
     admin::AdminError,
     partitions::{
-        OfRestore, PartitionRestore, RestorePartition, RestorePhase, RestoreReport, path,
+        ArchiveSearch, OfRestore, PartitionRestore, RestorePartition, RestorePartitionFrom,
+        RestorePhase, RestoreReport, path,
     },
 };
 use futures::{StreamExt, TryStreamExt};
@@ -182,7 +184,9 @@ async fn advance(
         let why = "spec.time must be a time with a UTC offset, such as 2026-03-01T09:30:00Z";
         return Ok(Some(progress::fail(request, status, why)));
     };
-    let cluster = objects.live_cluster().await?;
+    let object = objects.live_object().await?;
+    let from = (object.as_ref().zip(time)).map(|(one, time)| archives::search(one, restore, time));
+    let cluster = object.and_then(Cluster::of);
     let cluster = match plan::reachable(name, cluster.as_ref()) {
         Ok(cluster) if !cluster.accepts_changes() => return Ok(Some(plan::suspended(cluster))),
         Ok(cluster) => cluster,
@@ -193,6 +197,11 @@ async fn advance(
         let why = format!("FlowerCluster {name} was replaced during the restore");
         return Ok(Some(progress::fail(request, status, &why)));
     }
+    let from = match from.transpose() {
+        Ok(from) => from.unwrap_or_default(),
+        Err(why) if request == Request::Restore => return Ok(Some(plan::unavailable(name, &why))),
+        Err(_) => ArchiveSearch::default(),
+    };
     let client = match Client::connect(objects, cluster).await {
         Ok(client) => client,
         Err(why) => return Ok(Some(plan::unavailable(name, &why))),
@@ -201,7 +210,7 @@ async fn advance(
     if !is_current(objects, restore).await? {
         return Ok(None);
     }
-    let response = send(&client, restore, request, time_ms).await;
+    let response = send(&client, restore, request, time_ms, &from).await;
     if response.is_ok() {
         status.cluster_id.clone_from(&cluster.id);
     }
@@ -212,7 +221,7 @@ async fn advance(
     let progress = progress::record(spec, request, response, status);
     // The cause may pass, and a copy of this object must not then roll the partition back.
     if status.phase == RestoreStage::Failed
-        && let Err(error) = send(&client, restore, Request::Cancel, time_ms).await
+        && let Err(error) = send(&client, restore, Request::Cancel, time_ms, &from).await
         && progress::is_transient(&error)
     {
         status.phase = before;
@@ -265,6 +274,7 @@ async fn send(
     restore: &FlowerRestore,
     request: Request,
     time_ms: u64,
+    from: &ArchiveSearch,
 ) -> Result<PartitionRestore, AdminError> {
     let (name, id) = (
         restore.spec.partition_name.clone(),
@@ -281,7 +291,15 @@ async fn send(
                 time_ms,
                 without_timers: restore.spec.without_timers.clone(),
             };
-            return client.post(path::RESTORE, call).await.map(settled_state);
+            if *from == ArchiveSearch::default() {
+                return client.post(path::RESTORE, call).await.map(settled_state);
+            }
+            let call = RestorePartitionFrom {
+                restore: call,
+                from: from.clone(),
+            };
+            let report = client.post(path::RESTORE_FROM, call).await;
+            return report.map(settled_state);
         }
     };
     let call = OfRestore { name, id: Some(id) };

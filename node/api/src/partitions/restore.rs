@@ -2,12 +2,19 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::ids::PartitionId;
+use crate::{
+    backup::Store,
+    ids::{ClusterId, PartitionId},
+};
 
 /// Longest id of a restore, in bytes.
 pub const MAX_RESTORE_ID_BYTES: usize = 300;
 /// Most timers, cron schedules and actions that a restore can leave out.
 pub const MAX_OMITTED_TIMERS: usize = 64;
+/// Most stores in an [`ArchiveSearch`].
+const MAX_SEARCHED_STORES: usize = 8;
+/// Longest cluster id in an [`ArchiveSearch`], in bytes.
+const MAX_SOURCE_BYTES: usize = 253;
 
 /// Rolls a named partition back to a time. Repeat the request until its [`PartitionRestore`] has
 /// ended: the partition's data is replaced by a request, never in the background.
@@ -24,6 +31,54 @@ pub struct RestorePartition {
     /// run is.
     #[serde(default)]
     pub without_timers: Vec<String>,
+}
+
+/// A [`RestorePartition`] that says where else to look.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RestorePartitionFrom {
+    /// The restore.
+    pub restore: RestorePartition,
+    /// Its archives.
+    pub from: ArchiveSearch,
+}
+
+/// The archives that the restore of a partition reads. The default is the cluster's own, and those
+/// of the clusters that it descends from, in its backup store.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ArchiveSearch {
+    /// A cluster that this one descends from. Its whole history is read, also after the point that
+    /// was restored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<ClusterId>,
+    /// Stores that are read after the backup store. Those without a key file use its keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stores: Vec<Store>,
+}
+
+impl ArchiveSearch {
+    /// Checks the sizes of the fields, and the settings of the stores.
+    ///
+    /// # Errors
+    /// A message that says what to correct.
+    pub fn check(&self) -> Result<(), String> {
+        let source_bytes = self.source.as_ref().map_or(1, |id| id.0.len());
+        if !(1..=MAX_SOURCE_BYTES).contains(&source_bytes) {
+            return Err(format!(
+                "the id of the source must be 1 to {MAX_SOURCE_BYTES} bytes long"
+            ));
+        }
+        if self.stores.len() > MAX_SEARCHED_STORES {
+            return Err(format!(
+                "a restore can read at most {MAX_SEARCHED_STORES} other stores"
+            ));
+        }
+        for store in &self.stores {
+            store.check()?;
+        }
+        Ok(())
+    }
 }
 
 /// Names a restore, to undo or cancel it, or to discard the data that it replaced.

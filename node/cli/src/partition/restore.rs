@@ -4,9 +4,12 @@ use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
 use flower_api::{
+    ClusterId,
     admin::{AdminError, Endpoint},
+    backup::Store,
     partitions::{
-        OfRestore, PartitionRestore, RestorePartition, RestorePhase, RestoreReport, path,
+        ArchiveSearch, OfRestore, PartitionRestore, RestorePartition, RestorePartitionFrom,
+        RestorePhase, RestoreReport, path,
     },
     transport::{AdminRequest, AdminTransport, Patience},
 };
@@ -42,6 +45,52 @@ pub(super) struct RestoreArgs {
     /// The partition's name again.
     #[arg(long, value_name = "NAME")]
     confirm: Option<String>,
+    #[command(flatten)]
+    search: SearchArgs,
+}
+
+/// Where else to look. The nodes open the store, so its paths are on their machines.
+#[derive(Debug, Args)]
+struct SearchArgs {
+    /// A cluster that this one was restored from, to get a state that it had after the restored
+    /// point. Earlier states do not need it.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["undo", "discard_undo"])]
+    source: Option<String>,
+    /// An earlier backup store, which the nodes read after their own.
+    #[arg(long, value_name = "URL", conflicts_with_all = ["undo", "discard_undo"])]
+    from: Option<String>,
+    /// Endpoint of that store, if it is not the provider's public one.
+    #[arg(long, value_name = "URL", requires = "from")]
+    endpoint: Option<String>,
+    /// Its S3 region; by default us-east-1.
+    #[arg(long, requires = "from")]
+    region: Option<String>,
+    /// Directory on the nodes with one file per credential for it.
+    #[arg(long, value_name = "DIR", requires = "from")]
+    credentials_dir: Option<String>,
+    /// Allow credentials from the nodes' environment and the cloud's metadata service.
+    #[arg(long, requires = "from")]
+    workload_identity: bool,
+    /// File on the nodes with its encryption keys; by default their own.
+    #[arg(long, value_name = "FILE", requires = "from")]
+    keys_file: Option<String>,
+}
+
+impl SearchArgs {
+    fn search(&self) -> ArchiveSearch {
+        let store = self.from.clone().map(|url| Store {
+            url,
+            endpoint: self.endpoint.clone(),
+            region: self.region.clone(),
+            credentials_dir: self.credentials_dir.clone(),
+            workload_identity: self.workload_identity,
+            keys_file: self.keys_file.clone(),
+        });
+        ArchiveSearch {
+            source: self.source.clone().map(ClusterId),
+            stores: Vec::from_iter(store),
+        }
+    }
 }
 
 pub(super) async fn restore(
@@ -65,7 +114,16 @@ pub(super) async fn restore(
                 time_ms,
                 without_timers: args.without_timer.clone(),
             };
-            wait(client, at, path::RESTORE, &call).await?
+            let from = args.search.search();
+            if from == ArchiveSearch::default() {
+                wait(client, at, path::RESTORE, &call).await?
+            } else {
+                let call = RestorePartitionFrom {
+                    restore: call,
+                    from,
+                };
+                wait(client, at, path::RESTORE_FROM, &call).await?
+            }
         }
         None if args.undo => wait(client, at, path::UNDO_RESTORE, &OfRestore { name, id }).await?,
         None => wait(client, at, path::DISCARD_UNDO, &OfRestore { name, id }).await?,

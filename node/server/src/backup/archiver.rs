@@ -13,6 +13,7 @@ use super::{
     catalog::{self, Catalog, Document},
     clock::ClockRecord,
     format::{self, CLOCK, ChunkWriter, HEAD, Head, LOG, Pair, Point, Run},
+    key_history,
     leader::Leader,
     origin::Refusal,
     store::Folder,
@@ -62,6 +63,7 @@ impl Leader {
         let attempt = self.archive.consensus.begin_archive_attempt();
         let result = self.run_round(cursor, force, &attempt).await;
         attempt.finish(result.is_ok());
+        self.state.lock().keys.record(&result);
         result
     }
 
@@ -74,6 +76,9 @@ impl Leader {
         let resumed = !std::mem::take(&mut cursor.verified);
         if resumed {
             self.resume(cursor).await?;
+        } else {
+            let in_use = self.state.lock().catalog.head.keys.last().cloned();
+            self.load_keys(in_use.as_ref().map(|key| &*key.id)).await?;
         }
         let (began, began_ms) = (self.archive.env.clock.mono(), self.now_ms());
         let applied = self.archive.consensus.view().applied().map(|at| at.index);
@@ -117,6 +122,8 @@ impl Leader {
         let timeline = self.archive.timeline().await?;
         let (head, uploaded) = read_or_rebuild_head(&timeline).await?;
         let clock = catalog::read_clock(&timeline).await?;
+        let in_use = head.keys.last().map(|key| &*key.id);
+        self.load_keys(in_use).await?;
         if let Err(error) = self.claim(head.end()).await {
             cursor.refusal = error
                 .downcast_ref::<Refusal>()
@@ -157,14 +164,30 @@ impl Leader {
                 cursor.uploaded = None;
                 break;
             };
-            let uploaded = archive
-                .upload(&timeline.child(LOG), &range.segment(), chunk)
-                .await;
+            let (folder, name) = (timeline.child(LOG), range.segment());
+            let chunk = self.seal(&folder, &name, chunk, &mut Vec::new()).await?;
+            let uploaded = archive.upload(&folder, &name, chunk).await;
             if !is_injected(FeatureBug::UploadErrorIgnored) {
                 uploaded?;
             }
             cursor.uploaded = Some(range.1);
             attempt.advance();
+        }
+        Ok(())
+    }
+
+    /// Adds the first key to the head, and stores that before any segment needs the key.
+    async fn announce_key(&self, cursor: &Cursor, timeline: &Folder, end: &Point) -> Result<()> {
+        let Some(id) = self.state.lock().keys.first_id() else {
+            return Ok(());
+        };
+        let mut head = self.state.lock().catalog.head.clone();
+        if head.use_key(&id, Pair(end.index, end.time_ms())) {
+            if cursor.uploaded.is_some_and(|uploaded| uploaded < end.index) {
+                let encoded = format::encode(&head)?;
+                self.archive.upload(timeline, HEAD, encoded).await?;
+            }
+            self.state.lock().catalog.head.keys = head.keys;
         }
         Ok(())
     }
@@ -176,6 +199,7 @@ impl Leader {
         let setback = self.state.lock().setback;
         let end = self.archivable().await?;
         let index = end.index;
+        self.announce_key(cursor, &timeline, &end).await?;
         self.upload_segments(cursor, &timeline, index, attempt)
             .await?;
         let heartbeat_ms = archive.settings.heartbeat().as_millis() as u64;
@@ -196,6 +220,7 @@ impl Leader {
             if let Some(oldest) = state.catalog.manifests.first() {
                 let first = oldest.point.index.min(index);
                 head.runs.retain(|run| run.end.index >= first);
+                head.expire_keys(first);
                 clock.expire(first);
             }
             head.drill.clone_from(&state.drill);
@@ -261,6 +286,7 @@ async fn read_or_rebuild_head(timeline: &Folder) -> Result<(Head, Option<u64>)> 
     let uploaded = chain.last().map_or(run.end.index, |(range, _)| range.1);
     let head = Head {
         runs: vec![run],
+        keys: key_history::rebuild(&manifests, uploaded),
         ..Head::default()
     };
     Ok((head, Some(uploaded)))

@@ -17,6 +17,7 @@ use tokio::sync::Semaphore;
 use super::{
     catalog::format_time,
     clock::Bound,
+    encryption::KeyError,
     format::{LOG, PARTS, Point, read_chunk},
     plan::Plan,
     store::{Folder, Object},
@@ -35,6 +36,10 @@ const BYTES_AHEAD: u64 = 8 * MIB;
 pub(super) const UNCOMPARED: &str = "the source's state file was damaged, so the restored state \
     cannot be compared with it. If that file had no page checksums, its last writes may have used \
     wrong values";
+
+/// The warning for plaintext where the caller has keys.
+const UNAUTHENTICATED: &str = "the snapshot is not encrypted, so the keys do not prove that the \
+    source wrote it. That is expected only for a time before encryption was enabled";
 
 /// A missing or corrupt object.
 #[derive(Debug, thiserror::Error)]
@@ -77,6 +82,9 @@ impl Plan {
         let (state, stamp) = env.run_on(LaneId::Backup, read_stamp).await??;
         if self.end.checksum.is_empty() {
             self.warnings.push(UNCOMPARED.to_owned());
+        }
+        if self.timeline.keyring().is_some() && self.manifest.keys.is_empty() {
+            self.warnings.push(UNAUTHENTICATED.to_owned());
         }
         let restored = Restored {
             source: self.source.clone(),
@@ -214,16 +222,21 @@ impl Plan {
 
 /// A downloaded snapshot part or log segment.
 struct Chunk {
-    path: String,
+    folder: Folder,
+    name: String,
     object: Object,
 }
 
 impl Chunk {
     async fn fetch(folder: &Folder, name: String) -> Result<Self> {
-        let path = folder.path(&name).to_string();
+        let path = folder.path(&name);
         let missing = || Damaged(format!("{path} is missing from the backup store"));
         let object = folder.get(&name).await?.ok_or_else(missing)?;
-        Ok(Self { path, object })
+        Ok(Self {
+            folder: folder.clone(),
+            name,
+            object,
+        })
     }
 
     /// Passes each frame to `visit` on the disk thread.
@@ -234,10 +247,18 @@ impl Chunk {
         visit: impl Fn(&mut S, &[u8]) -> Result<()> + Send + 'static,
     ) -> Result<S> {
         check_space(env, 0).await?;
-        let work = move || match read_chunk(&self.object.bytes, |frame| visit(&mut state, frame)) {
-            Ok(()) => Ok(state),
-            Err(error) if error.is::<flower_store::Fatal>() => Err(error),
-            Err(error) => bail!(Damaged(format!("{} is corrupt: {error}", self.path))),
+        let work = move || {
+            let chunk = self.folder.decrypt(&self.name, self.object.bytes);
+            match chunk.and_then(|chunk| read_chunk(&chunk, |frame| visit(&mut state, frame))) {
+                Ok(()) => Ok(state),
+                Err(error) if error.is::<flower_store::Fatal>() || error.is::<KeyError>() => {
+                    Err(error)
+                }
+                Err(error) => {
+                    let path = self.folder.path(&self.name);
+                    bail!(Damaged(format!("{path} is corrupt: {error}")))
+                }
+            }
         };
         env.run_on(LaneId::Backup, work).await?
     }

@@ -12,7 +12,12 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 use sha2::{Digest, Sha256};
 
+use super::key_history::LogKey;
+
 const FORMAT: u32 = 1;
+/// The format of a document that refers to encrypted objects. Releases that cannot decrypt stop at
+/// it, where they would otherwise take those objects for damage.
+const ENCRYPTED_FORMAT: u32 = 2;
 /// A chunk is closed once it holds this much before compression.
 const CHUNK_BYTES: u64 = 4 * MIB;
 /// Bounds a chunk before and after compression. Its last frame can be the largest log entry.
@@ -76,6 +81,9 @@ pub(super) struct Head {
     /// In group 0 of a cluster that has removed groups, the number that remain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<u32>,
+    /// The keys of the log, ending with the one in use; empty if it is not encrypted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<LogKey>,
 }
 
 impl Head {
@@ -104,6 +112,9 @@ pub(super) struct Manifest {
     /// Whether its records were compared with the state checksum, as they are since version 0.3.0.
     #[serde(default)]
     pub verified: bool,
+    /// The ids of the keys of its parts; empty if they are not encrypted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<String>,
 }
 
 impl Manifest {
@@ -150,13 +161,22 @@ struct Envelope {
 
 /// A document from a newer release, which must not be treated as corrupt and replaced.
 #[derive(Debug, thiserror::Error)]
-#[error("the archive has format {0}, but this release supports only format {FORMAT}; upgrade it")]
+#[error(
+    "the archive has format {0}, but this release supports only formats {FORMAT} and {ENCRYPTED_FORMAT}; upgrade it"
+)]
 pub(super) struct UnknownFormat(u32);
 
+/// A document gets [`ENCRYPTED_FORMAT`] if it lists `keys` or is marked as `encrypted`.
 pub(super) fn encode(document: &impl Serialize) -> Result<Vec<u8>> {
     let body = serde_json::value::to_raw_value(document)?;
+    let fields: serde_json::Value = serde_json::from_str(body.get())?;
+    let is_encrypted = fields["keys"].get(0).is_some() || fields["encrypted"] == true;
     Ok(serde_json::to_vec(&Envelope {
-        format: FORMAT,
+        format: if is_encrypted {
+            ENCRYPTED_FORMAT
+        } else {
+            FORMAT
+        },
         sha256: hex::encode(Sha256::digest(body.get())),
         body,
     })?)
@@ -168,7 +188,10 @@ pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
         sha256,
         body,
     } = serde_json::from_slice(bytes)?;
-    ensure!(format == FORMAT, UnknownFormat(format));
+    ensure!(
+        [FORMAT, ENCRYPTED_FORMAT].contains(&format),
+        UnknownFormat(format)
+    );
     ensure!(
         sha256 == hex::encode(Sha256::digest(body.get())),
         "its checksum does not match"

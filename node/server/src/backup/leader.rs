@@ -20,6 +20,7 @@ use super::{
     clock::{Setback, TOLERANCE_MS},
     format::{Manifest, Point},
     job::Tracker,
+    keys::Keys,
     schedules::Timetable,
 };
 use crate::partition::write::prepare;
@@ -59,6 +60,7 @@ pub(super) struct State {
     /// Whether a drill has found the newest snapshot or its log damaged.
     pub snapshot_wanted: bool,
     pub drill: Option<Drill>,
+    pub keys: Keys,
     /// When everything was last known to be recoverable, or else the start of the term.
     pub caught_up_ms: u64,
     /// How far the clock has gone back, if the archive does not know it yet.
@@ -98,6 +100,7 @@ impl Leader {
             self.keep_archiving(),
             self.keep_maintaining(),
             self.keep_probing(),
+            self.keep_surveying_keys(),
             self.keep_storing_timetable(),
             self.keep_watching_clock()
         );
@@ -165,6 +168,7 @@ impl Leader {
             warnings,
             last_snapshot: last.or(catalog.manifests.last()).map(Manifest::summary),
             last_drill: state.drill.clone(),
+            encryption: state.encryption(),
             schedules: state.timetable.as_ref().and_then(Timetable::stored_change),
             unarchived_ms: Some(unarchived_ms),
             error: errors.into_iter().flatten().next().cloned(),

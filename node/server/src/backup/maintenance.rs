@@ -90,6 +90,7 @@ impl Leader {
             // Without a sound snapshot the log is useless, so a suspension does not skip that one.
             state.snapshot_wanted
                 || state.catalog.needs_snapshot()
+                || state.has_outdated_key()
                 || timetable.is_snapshot_due(last_ms, now_ms)
         };
         if snapshot_due {
@@ -125,6 +126,7 @@ impl Leader {
             bytes: 0,
             stored_bytes: view.totals().stored_bytes(),
             verified: true,
+            keys: Vec::new(),
         };
         let uploaded = tokio::select! {
             done = self.upload_parts(ImageReader::new(view), &parts, &mut manifest, job) => done,
@@ -171,6 +173,7 @@ impl Leader {
                 manifest.point.id().part(manifest.parts),
                 reader.sent_bytes(),
             );
+            let bytes = self.seal(parts, &name, bytes, &mut manifest.keys).await?;
             manifest.parts += 1;
             manifest.bytes += bytes.len() as u64;
             let upload = self.archive.upload(parts, &name, bytes);
@@ -255,7 +258,8 @@ impl Leader {
         if let Some(why) = loss.or(audit::summary(&damage)) {
             bail!(why);
         }
-        if self.state.lock().catalog.needs_snapshot() {
+        let has_outdated_key = self.state.lock().has_outdated_key();
+        if has_outdated_key || self.state.lock().catalog.needs_snapshot() {
             self.snapshot(None, &Tracker::default()).await?;
         }
         let (root, cluster) = (

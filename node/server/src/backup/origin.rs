@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
+use bytes::Bytes;
 use flower_api::{GroupId, MemberId, backup::Source};
 use flower_engine::{
     Space, View,
@@ -16,11 +17,12 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     catalog::{self, Document},
+    encryption::KeyError,
     format::{self, DIVERGED, LOG, MANIFESTS, ORIGIN, PARTS, Pair, Point, read_chunk},
     leader::Leader,
     store::Folder,
 };
-use crate::env::LaneId;
+use crate::env::{Env, LaneId};
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -29,8 +31,22 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 #[serde(rename_all = "camelCase")]
 pub(super) struct Origin {
     /// See [`meta::HISTORY`].
-    history: String,
+    pub history: String,
     pub restored_from: Option<Source>,
+    /// Set before the first encrypted object is written, and never cleared.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    encrypted: bool,
+}
+
+impl Origin {
+    /// `None` if it is missing or corrupt.
+    pub async fn read(group: &Folder) -> Result<Option<Self>> {
+        Ok(Document::read(group, ORIGIN).await?.found())
+    }
+
+    fn has_same_owner(&self, other: &Self) -> bool {
+        self.history == other.history && self.restored_from == other.restored_from
+    }
 }
 
 /// Why this group must leave the archive alone.
@@ -67,6 +83,7 @@ impl Leader {
         Ok(view.get(Space::Meta, meta::HISTORY)?.map(|id| Origin {
             history: hex::encode(id),
             restored_from: restored_from(&*view),
+            encrypted: self.encrypts(),
         }))
     }
 
@@ -74,10 +91,13 @@ impl Leader {
     /// archived point. Claims an archive that has no owner yet.
     pub(super) async fn claim(&self, end: Option<&Point>) -> Result<()> {
         let group = self.archive.group().await?;
-        let stored = Document::<Origin>::read(&group, ORIGIN).await?.found();
+        let stored = Origin::read(&group).await?;
         let timelines = catalog::timelines(&group).await?;
         match &stored {
-            Some(_) => ensure!(stored == self.origin()?, Refusal::Foreign),
+            Some(stored) => {
+                let is_ours = self.origin()?.is_some_and(|own| own.has_same_owner(stored));
+                ensure!(is_ours, Refusal::Foreign);
+            }
             None => ensure!(self.wrote(&group, &timelines).await?, Refusal::Foreign),
         }
         ensure!(
@@ -87,17 +107,34 @@ impl Leader {
         if let Some(end) = end {
             self.check_continuity(end).await?;
         }
-        if stored.is_none() {
-            let work = sequencer::Command::Partitions(Command::Identify.into());
-            let deadline = self.archive.env.clock.mono() + COMMIT_TIMEOUT;
-            if let Err(problem) = self.archive.router.lead(work, deadline).await {
-                bail!("cannot give the group an id for its archive: {problem}");
+        match &stored {
+            Some(stored) if stored.encrypted == self.encrypts() => return Ok(()),
+            Some(stored) => self.refuse_plaintext(stored.encrypted)?,
+            None => {
+                self.refuse_plaintext(self.joins_encrypted_archive().await?)?;
+                let work = sequencer::Command::Partitions(Command::Identify.into());
+                let deadline = self.archive.env.clock.mono() + COMMIT_TIMEOUT;
+                if let Err(problem) = self.archive.router.lead(work, deadline).await {
+                    bail!("cannot give the group an id for its archive: {problem}");
+                }
             }
-            let origin = self.origin()?.ok_or(Refusal::Foreign)?;
-            let encoded = format::encode(&origin)?;
-            self.archive.upload(&group, ORIGIN, encoded).await?;
         }
-        Ok(())
+        let encoded = format::encode(&self.origin()?.ok_or(Refusal::Foreign)?)?;
+        self.archive.upload(&group, ORIGIN, encoded).await
+    }
+
+    /// Whether this is a later group of a cluster whose group 0 has an encrypted archive.
+    async fn joins_encrypted_archive(&self) -> Result<bool> {
+        if self.archive.consensus.me().group == GroupId(0) {
+            return Ok(false);
+        }
+        Ok(self.first_origin().await?.is_some_and(|one| one.encrypted))
+    }
+
+    /// The origin of group 0.
+    async fn first_origin(&self) -> Result<Option<Origin>> {
+        let (root, cluster) = (self.archive.root().await?, self.archive.cluster()?);
+        Origin::read(&catalog::group_folder(&root, &cluster, GroupId(0))).await
     }
 
     /// Takes over the archive of a removed group with the same number, if this group's own group 0
@@ -108,16 +145,18 @@ impl Leader {
         let Some((sponsor, own)) = sponsor.zip(self.origin()?) else {
             return Ok(false);
         };
-        let history = async |folder: Folder| {
-            let origin = Document::<Origin>::read(&folder, ORIGIN).await?.found();
-            anyhow::Ok(origin.map(|origin| origin.history))
-        };
         let group = archive.group().await?;
-        let first = catalog::group_folder(&archive.root().await?, &archive.cluster()?, GroupId(0));
-        let stored = history(group.clone()).await?;
-        if stored.is_none_or(|id| id == own.history) || history(first).await? != Some(sponsor) {
+        let stored = Origin::read(&group).await?;
+        let Some(stored) = stored.filter(|stored| stored.history != own.history) else {
+            return Ok(false);
+        };
+        if self.first_origin().await?.map(|first| first.history) != Some(sponsor) {
             return Ok(false);
         }
+        let own = Origin {
+            encrypted: stored.encrypted,
+            ..own
+        };
         let next = catalog::timelines(&group)
             .await?
             .last()
@@ -155,7 +194,7 @@ impl Leader {
         let members = configuration.map(|all| all.members).unwrap_or_default();
         for recovery in timelines.iter().rev() {
             let timeline = catalog::timeline_folder(group, *recovery);
-            let Some(positions) = last_positions(&timeline).await? else {
+            let Some(positions) = last_positions(&self.archive.env, &timeline).await? else {
                 continue;
             };
             for position in positions {
@@ -217,7 +256,7 @@ fn could_end_at(record: &LogRecord, point: &Point) -> bool {
 
 /// The positions of the last archived entry and of the newest snapshot, as far as they can be
 /// read. `None` if the timeline has neither.
-async fn last_positions(timeline: &Folder) -> Result<Option<Vec<LogPosition>>> {
+async fn last_positions(env: &Env, timeline: &Folder) -> Result<Option<Vec<LogPosition>>> {
     let ids = |name: &str, _| Pair::parse(name);
     let log = timeline.child(LOG);
     let segments = log.list(None, ids).await?;
@@ -226,21 +265,33 @@ async fn last_positions(timeline: &Folder) -> Result<Option<Vec<LogPosition>>> {
     let snapshot = snapshots.into_iter().max();
     let (mut last, mut first) = (None, None);
     if let Some(range) = segment
-        && let Some(object) = log.get(&range.segment()).await?
+        && let Some(chunk) = fetch_chunk(env, log, range.segment()).await?
     {
-        let _ = read_chunk(&object.bytes, |frame| {
+        let _ = read_chunk(&chunk, |frame| {
             last = Some(LogRecord::decode(frame)?.position);
             Ok(())
         });
     }
     if let Some(id) = snapshot
-        && let Some(object) = timeline.child(PARTS).get(&id.part(0)).await?
+        && let Some(chunk) = fetch_chunk(env, timeline.child(PARTS), id.part(0)).await?
     {
-        let _ = read_chunk(&object.bytes, |frame| {
+        let _ = read_chunk(&chunk, |frame| {
             first = first.or_else(|| flower_store::image::position(frame));
             Ok(())
         });
     }
     let positions = last.into_iter().chain(first).collect();
     Ok(segment.or(snapshot).map(|_| positions))
+}
+
+/// `None` if the object is missing or damaged. The lack of its key is an error.
+async fn fetch_chunk(env: &Env, folder: Folder, name: String) -> Result<Option<Bytes>> {
+    let Some(object) = folder.get(&name).await? else {
+        return Ok(None);
+    };
+    let decrypt = move || folder.decrypt(&name, object.bytes);
+    match env.run_on(LaneId::Archive, decrypt).await? {
+        Err(error) if error.is::<KeyError>() => Err(error),
+        other => Ok(other.ok()),
+    }
 }

@@ -80,7 +80,7 @@ impl Plan {
                 }
                 let mut plan = Self {
                     source,
-                    timeline,
+                    timeline: timeline.encrypted_from(catalog.encrypted_from()),
                     manifest,
                     older,
                     segments: Vec::new(),

@@ -26,7 +26,11 @@ use object_store::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::{format::MAX_OBJECT_BYTES, providers};
+use super::{
+    encryption::{self, Keyring},
+    format::{LOG, MAX_OBJECT_BYTES, Pair},
+    providers,
+};
 
 /// How long a request of a snapshot, drill or restore is retried.
 pub(super) const LONG_RETRY: Duration = Duration::from_secs(300);
@@ -48,6 +52,9 @@ pub struct Folder {
     /// Created before each write, in case it has been removed. It keeps other users out of the
     /// archive, because the client creates world-readable files.
     private_dir: Option<Arc<std::path::Path>>,
+    keyring: Option<Arc<Keyring>>,
+    /// In a timeline, the index of its first encrypted snapshot.
+    encrypted_from: Option<u64>,
 }
 
 struct Client {
@@ -72,6 +79,7 @@ impl Folder {
     /// Reads the credentials and builds a client. Sends no request.
     pub fn open(store: &Store) -> Result<Self> {
         let (provider, bucket, prefix) = store.check().map_err(Error::msg)?;
+        let keyring = store.keys_file.as_deref().map(Keyring::new).map(Arc::new);
         let mut s3 = None;
         let store: Box<dyn ObjectStore> = match provider {
             _ if let Some(simulated) = sabotage::substitute::<Arc<dyn ObjectStore>>() => {
@@ -100,6 +108,8 @@ impl Folder {
             }),
             patient: false,
             private_dir: None,
+            keyring,
+            encrypted_from: None,
         })
     }
 
@@ -119,6 +129,28 @@ impl Folder {
             patient: true,
             ..self
         }
+    }
+
+    /// This timeline, refusing plaintext from the snapshot at `index` on.
+    pub(super) fn encrypted_from(self, index: Option<u64>) -> Self {
+        Self {
+            encrypted_from: index,
+            ..self
+        }
+    }
+
+    pub(super) fn keyring(&self) -> Option<&Keyring> {
+        self.keyring.as_deref()
+    }
+
+    /// The compressed chunk in a segment or part of this folder. It may read the key file.
+    pub(super) fn decrypt(&self, name: &str, object: Bytes) -> Result<Bytes> {
+        let allows_plaintext = match (self.encrypted_from, Pair::parse(name)) {
+            (None, _) => true,
+            (Some(from), Some(range)) if self.prefix.filename() == Some(LOG) => range.1 <= from,
+            (Some(from), id) => id.is_some_and(|id| id.0 < from),
+        };
+        encryption::open(self.keyring(), &self.path(name), object, allows_plaintext)
     }
 
     /// The full path of `name`, which is escaped to a single segment.

@@ -36,6 +36,7 @@ fn catalog(snapshots: &[u64]) -> Catalog {
         bytes: 1,
         stored_bytes: 1,
         verified: true,
+        keys: Vec::new(),
     };
     let run = |after, end| Run {
         after,

@@ -291,7 +291,9 @@ impl Placements<'_> {
             ));
         }
         match &action {
-            RestoreAction::Run(call) => call.check().map_err(malformed)?,
+            RestoreAction::Run(call) | RestoreAction::RunFrom(call, _) => {
+                call.check().map_err(malformed)?;
+            }
             RestoreAction::Cancel(id) => check_restore_id(id).map_err(malformed)?,
             RestoreAction::Undo(_) | RestoreAction::Discard(_) => {}
         }

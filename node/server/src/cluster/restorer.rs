@@ -14,7 +14,9 @@ use flower_api::{
     PartitionId, admin,
     backup::{Job, Phase},
     migrations::Gaps,
-    partitions::{CopySize, PartitionRestore, RestorePartition, RestorePhase, RestoreReport},
+    partitions::{
+        ArchiveSearch, CopySize, PartitionRestore, RestorePartition, RestorePhase, RestoreReport,
+    },
     wire::{self, Problem, ReadClass},
 };
 use flower_engine::{
@@ -38,13 +40,14 @@ use crate::{
     backup::{Archived, Backups, Tracker, catalog::format_time},
     env::{LaneId, Mono},
     group::Group,
+    net::problem::malformed,
 };
 
 const STEP_LIMIT: Duration = Duration::from_secs(30);
 /// Restores that one leader prepares or has failed.
 const MAX_JOBS: usize = 64;
 
-/// A request about one partition's restores.
+/// A request about one partition's restores. Only append variants.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Action {
     Run(RestorePartition),
@@ -52,6 +55,21 @@ pub(crate) enum Action {
     Undo(Option<String>),
     Discard(Option<String>),
     Cancel(String),
+    /// With an [`ArchiveSearch`] as JSON, because postcard cannot omit fields.
+    RunFrom(RestorePartition, String),
+}
+
+impl Action {
+    fn search(&self) -> Result<ArchiveSearch> {
+        match self {
+            Self::RunFrom(_, json) => serde_json::from_str(json).map_err(|why| {
+                malformed(format!(
+                    "cannot decode the stores of a restore ({why}); run the same release in all groups"
+                ))
+            }),
+            _ => Ok(ArchiveSearch::default()),
+        }
+    }
 }
 
 pub(super) struct Restorer {
@@ -89,7 +107,12 @@ impl Restorer {
         };
         let has_ended =
             [RestorePhase::Completed, RestorePhase::Undone].contains(&report.restore.phase);
-        if has_ended && matches!(action, Action::Run(_) | Action::Undo(_)) {
+        if has_ended
+            && matches!(
+                action,
+                Action::Run(_) | Action::RunFrom(..) | Action::Undo(_)
+            )
+        {
             let reader = &self.group.reader;
             let view = reader
                 .view_of(partition, ReadClass::Fresh, deadline)
@@ -108,8 +131,9 @@ impl Restorer {
     ) -> Result<PartitionRestore> {
         let (record, _) = self.read(partition, deadline).await?;
         let (id, change) = match action {
-            Action::Run(call) => {
-                let source = source(call);
+            Action::Run(call) | Action::RunFrom(call, _) => {
+                let from = action.search()?;
+                let source = source(call, &from);
                 let staged = record.staged.as_ref();
                 match record.past(&call.id) {
                     Some(past) if past.source != source => {
@@ -125,7 +149,7 @@ impl Restorer {
                     {
                         (call.id.clone(), Some(Change::Swap))
                     }
-                    None => return self.prepare(partition, call),
+                    None => return self.prepare(partition, call, from),
                 }
             }
             Action::Undo(id) => {
@@ -186,10 +210,11 @@ impl Restorer {
         self: &Arc<Self>,
         partition: &Partition,
         call: &RestorePartition,
+        from: ArchiveSearch,
     ) -> Result<PartitionRestore> {
         self.backups.check_enabled()?;
         let (key, now) = (
-            (partition.clone(), call.id.clone(), source(call)),
+            (partition.clone(), call.id.clone(), source(call, &from)),
             self.group.now(),
         );
         let mut jobs = self.jobs.lock();
@@ -206,7 +231,7 @@ impl Restorer {
                 }
                 let job = Tracker::default();
                 jobs.insert(key.clone(), job.clone());
-                let task = self.clone().keep_staging(key, call.clone(), job);
+                let task = self.clone().keep_staging(key, call.clone(), from, job);
                 self.group.env.tasks.spawn_brief("partition restore", task);
                 Job::default()
             }
@@ -228,14 +253,20 @@ impl Restorer {
     }
 
     /// Only a lasting failure is remembered. After any other end, the next request continues.
-    async fn keep_staging(self: Arc<Self>, key: Key, call: RestorePartition, job: Tracker) {
+    async fn keep_staging(
+        self: Arc<Self>,
+        key: Key,
+        call: RestorePartition,
+        from: ArchiveSearch,
+        job: Tracker,
+    ) {
         let mut leadership = self.group.consensus.leadership();
         let leads = leadership.borrow_and_update().is_some();
         let result = tokio::select! {
             biased;
             () = self.group.env.tasks.stopping() => return,
             _ = leadership.changed(), if leads => Ok(()),
-            result = self.stage(&key.0, &call, &job), if leads => result,
+            result = self.stage(&key.0, &call, &from, &job), if leads => result,
             () = async {}, if !leads => Ok(()),
         };
         match &result {
@@ -255,12 +286,17 @@ impl Restorer {
         &self,
         partition: &Partition,
         call: &RestorePartition,
+        from: &ArchiveSearch,
         job: &Tracker,
     ) -> anyhow::Result<()> {
         let env = &self.group.env;
-        let archived = self.backups.partition_at(partition, call.time_ms, job);
+        let archived = self
+            .backups
+            .partition_at(partition, call.time_ms, from, job);
         let archived = Arc::new(archived.await?);
-        let result = self.copy(partition, call, &archived).await;
+        let result = self
+            .copy(partition, call, source(call, from), &archived)
+            .await;
         env.run_on(LaneId::Backup, move || drop(archived)).await?;
         result
     }
@@ -269,6 +305,7 @@ impl Restorer {
         &self,
         partition: &Partition,
         call: &RestorePartition,
+        source: String,
         archived: &Arc<Archived>,
     ) -> anyhow::Result<()> {
         let env = &self.group.env;
@@ -296,7 +333,7 @@ impl Restorer {
         // The copy is staged among the metadata, which no format encodes.
         let mut claim = Claim::new(partition, CopySize::plain(archived.bytes));
         self.admit(&claim).await?;
-        step(Change::Begin(source(call))).await?;
+        step(Change::Begin(source)).await?;
         let mut batches = 0;
         let readers: [BatchReader; 2] = [
             |group, partition, after, _| Batch::read(group, partition, after),
@@ -371,9 +408,12 @@ impl Refused {
     }
 }
 
-/// Describes the data that a request asks for.
-fn source(call: &RestorePartition) -> String {
-    let time = format_time(call.time_ms);
+/// Describes the data that a request asks for. That does not depend on the store that has it.
+fn source(call: &RestorePartition, from: &ArchiveSearch) -> String {
+    let mut time = format_time(call.time_ms);
+    if let Some(cluster) = &from.source {
+        time = format!("{time} of cluster {cluster}");
+    }
     match call.without_timers.is_empty() {
         true => time,
         false => format!("{time} without {:.200}", call.without_timers.join(", ")),

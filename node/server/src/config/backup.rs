@@ -84,6 +84,7 @@ pub(super) fn read(read: &mut Reader<'_>) -> Option<BackupSettings> {
         region: read.text("backup-region"),
         credentials_dir: read.text("backup-credentials-dir"),
         workload_identity: read.one_of("backup-workload-identity", &["false", "true"]) == "true",
+        keys_file: read.text("backup-keys-file"),
     };
     let snapshots = schedule(read, "backup-schedule", "FLOWER_BACKUP_SCHEDULE");
     let drills = schedule(

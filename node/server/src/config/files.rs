@@ -23,6 +23,7 @@ pub(super) fn read(read: &mut Reader<'_>) -> Option<FileSettings> {
         region: read.text("files-region"),
         credentials_dir: read.text("files-credentials-dir"),
         workload_identity: read.one_of("files-workload-identity", &["false", "true"]) == "true",
+        keys_file: None,
     };
     let grace = Duration::from_millis(read.number("files-grace-ms", 1_000..=MAX_GRACE_MS));
     if store == Store::default() {

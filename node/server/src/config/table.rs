@@ -140,6 +140,12 @@ pub const SETTINGS: &[Setting] = &[
         "Allow backup credentials from the environment and the cloud's metadata service",
     ),
     setting(
+        "backup-keys-file",
+        "FILE",
+        "",
+        "Encrypt backups with the first key in this file, which has one 256-bit key per line",
+    ),
+    setting(
         "backup-schedule",
         "CRON",
         "0 2 * * *",

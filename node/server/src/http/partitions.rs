@@ -10,7 +10,7 @@ use axum::{
 };
 use flower_api::{
     limits::MIB,
-    partitions::{InspectCanaries, OfRestore, RestorePartition, path},
+    partitions::{InspectCanaries, OfRestore, RestorePartition, RestorePartitionFrom, path},
     wire::Problem,
 };
 use flower_engine::partition::Partition;
@@ -26,6 +26,7 @@ use super::{
 use crate::{
     cluster::{Loss, RestoreAction, rpc},
     group::Tenant,
+    net::problem::malformed,
     partition,
     service::Components,
     users::tokens::Api,
@@ -39,6 +40,7 @@ pub(super) fn routes() -> Router<Front> {
         .route(path::MOVE, post(relocate))
         .route(path::QUOTA, post(set_quota))
         .route(path::RESTORE, post(restore))
+        .route(path::RESTORE_FROM, post(restore_from))
         .route(path::UNDO_RESTORE, of_restore(RestoreAction::Undo))
         .route(path::DISCARD_UNDO, of_restore(RestoreAction::Discard))
         .route(
@@ -165,6 +167,20 @@ async fn restore(State(front): State<Front>, request: Request) -> Response {
         node.cluster
             .placements()
             .restore(&name, RestoreAction::Run(call), deadline)
+            .await
+    })
+    .await
+}
+
+async fn restore_from(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, deadline| async move {
+        let RestorePartitionFrom { restore, from } = body::json(&bytes)?;
+        from.check().map_err(malformed)?;
+        let (node, name) = (front.node()?, restore.name.clone());
+        let action = RestoreAction::RunFrom(restore, serde_json::json!(from).to_string());
+        node.cluster
+            .placements()
+            .restore(&name, action, deadline)
             .await
     })
     .await

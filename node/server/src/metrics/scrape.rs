@@ -152,6 +152,10 @@ fn backup(scrape: &mut Scrape, report: &Report) {
     if let Some(gaps) = backup.gaps {
         scrape.number("flower_backup_gaps", gaps);
     }
+    if let Some(keys) = &backup.encryption {
+        let missing = keys.missing().len().max(usize::from(keys.error.is_some()));
+        scrape.number("flower_backup_keys_missing", missing as u64);
+    }
     if let Some(drill) = &backup.last_drill {
         scrape.seconds("flower_backup_last_drill_timestamp_seconds", drill.at_ms);
         scrape.flag("flower_backup_drill_failed", drill.error.is_some());

@@ -602,6 +602,11 @@ pub const METRICS: &[Metric] = &[
         "Periods between the recoverable windows, which cannot be restored. Leader only.",
     ),
     gauge(
+        "flower_backup_keys_missing",
+        &[],
+        "Encryption keys that uploads or restores need, and that the key file lacks. Leader only.",
+    ),
+    gauge(
         "flower_backup_last_drill_timestamp_seconds",
         &[],
         "Time of the last restore drill. Leader only.",

@@ -17,6 +17,8 @@ use crate::{
 pub(crate) const TLS_VARIABLE: &str = "FLOWER_TLS_DIR";
 /// Set in exactly those pods that take backups.
 pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_BACKUP_URL";
+/// Set in exactly those pods that encrypt their backups.
+pub(crate) const KEYS_VARIABLE: &str = "FLOWER_BACKUP_KEYS_FILE";
 const SCHEDULE_VARIABLE: &str = "FLOWER_BACKUP_SCHEDULE";
 const DRILL_VARIABLE: &str = "FLOWER_BACKUP_DRILL_SCHEDULE";
 const TLS_DIR: &str = "/etc/flower/tls";
@@ -33,21 +35,19 @@ pub(crate) fn sets(pod: &PodSpec, variable: &str) -> bool {
         .any(|one| one.name == variable)
 }
 
+/// The value of a variable of the database container.
+pub(crate) fn value<'a>(pod: &'a PodSpec, variable: &str) -> Option<&'a str> {
+    let container = pod.containers.iter().find(|one| one.name == CONTAINER)?;
+    let mut variables = container.env.iter().flatten();
+    variables.find(|one| one.name == variable)?.value.as_deref()
+}
+
 /// The snapshot and drill schedules in a pod's variables, if it has some and they are not these.
 pub(crate) fn other_schedules<'a>(
     backup: &Backup,
     pod: &'a PodSpec,
 ) -> Option<(&'a str, Option<&'a str>)> {
-    let container = pod.containers.iter().find(|one| one.name == CONTAINER)?;
-    let variables = container.env.as_ref()?;
-    let value = |name: &str| {
-        variables
-            .iter()
-            .find(|one| one.name == name)?
-            .value
-            .as_deref()
-    };
-    let found = (value(SCHEDULE_VARIABLE)?, value(DRILL_VARIABLE));
+    let found = (value(pod, SCHEDULE_VARIABLE)?, value(pod, DRILL_VARIABLE));
     (found != (backup.schedule.as_str(), backup.drill_schedule.as_deref())).then_some(found)
 }
 
@@ -65,6 +65,7 @@ pub(super) fn variables(cluster: &ValidatedCluster) -> impl Iterator<Item = Valu
                 "FLOWER_BACKUP_WORKLOAD_IDENTITY",
                 store.workload_identity.then(|| "true".to_owned()),
             ),
+            (KEYS_VARIABLE, store.keys_file),
             (SCHEDULE_VARIABLE, Some(backup.schedule)),
             (DRILL_VARIABLE, backup.drill_schedule),
             ("FLOWER_BACKUP_RETENTION_MS", ms(backup.retention_seconds)),
@@ -211,7 +212,43 @@ pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
         } else {
             add_store(pod, "restore", location, true);
         }
+        add_keys(pod, "flower-restore-keys", location);
     }
+    if let Some(backup) = &cluster.backup {
+        add_keys(pod, "flower-backup-keys", &backup.location);
+        add_previous_stores(pod, &backup.previous);
+    }
+}
+
+/// Missing keys must not keep the database from starting.
+fn add_keys(pod: &mut Value, name: &str, location: &Location) {
+    if let Some(keys) = &location.keys {
+        let secret = json!({ "secretName": keys.secret, "optional": true });
+        push(
+            &mut pod["volumes"],
+            json!({ "name": name, "secret": secret }),
+        );
+        mount(pod, name, &keys.directory, true);
+    }
+}
+
+fn add_previous_stores(pod: &mut Value, stores: &[Location]) {
+    for (index, location) in stores.iter().enumerate() {
+        let name = format!("flower-previous-{index}");
+        let claim = location.claim.as_deref();
+        // A pod cannot list one claim as two volumes.
+        match claim.and_then(|claim| volume_of_claim(pod, claim)) {
+            Some(volume) => mount(pod, &volume, &location.directory, true),
+            None => add_store(pod, &name, location, true),
+        }
+        add_keys(pod, &format!("{name}-keys"), location);
+    }
+}
+
+fn volume_of_claim(pod: &Value, claim: &str) -> Option<String> {
+    let mut volumes = pod["volumes"].as_array()?.iter();
+    let volume = volumes.find(|one| one["persistentVolumeClaim"]["claimName"] == claim)?;
+    volume["name"].as_str().map(str::to_owned)
 }
 
 fn add_store(pod: &mut Value, name: &str, location: &Location, read_only: bool) {

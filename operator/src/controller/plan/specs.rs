@@ -7,9 +7,9 @@ use super::{
 };
 use crate::{
     controller::{
-        build::mounts::{BACKUP_VARIABLE, TLS_VARIABLE},
+        build::mounts::{self, BACKUP_VARIABLE, TLS_VARIABLE},
         groups,
-        validate::ValidatedCluster,
+        validate::{ValidatedCluster, backup::Backup},
     },
     crd::security::TlsMode,
 };
@@ -53,11 +53,26 @@ pub(super) fn staged(
     };
     let backup = spec.backup.as_ref();
     let hold = backup.and_then(|_| groups::postponed(groups, BACKUP_VARIABLE, "backup"));
+    let encryption = backup.and_then(|one| one.encryption.as_ref());
+    let keys_hold = encryption.and_then(|_| groups::postponed_encryption(groups));
     let stage = |wanted: &ValidatedCluster| ValidatedCluster {
         mount_tls,
-        backup: wanted.backup.clone().filter(|_| hold.is_none()),
+        backup: match (&hold, &keys_hold) {
+            (Some(_), _) => None,
+            (None, Some(_)) => (wanted.backup.clone()).and_then(|one| unencrypted(state, one)),
+            (None, None) => wanted.backup.clone(),
+        },
         ..wanted.clone()
     };
     let staged = wanted.iter().map(stage).collect();
-    (staged, hold)
+    (staged, hold.or(keys_hold))
+}
+
+/// The backups of pods that cannot encrypt yet. Plaintext goes only where it already does.
+fn unencrypted(state: &ClusterState, mut backup: Backup) -> Option<Backup> {
+    (backup.location.keys, backup.location.store.keys_file) = (None, None);
+    let url = Some(backup.location.store.url.as_str());
+    let mut pods = (state.groups.iter()).flat_map(|group| group.observed.pod_specs());
+    let is_in_use = pods.any(|pod| mounts::value(pod, BACKUP_VARIABLE) == url);
+    is_in_use.then_some(backup)
 }

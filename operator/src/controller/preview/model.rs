@@ -221,6 +221,7 @@ fn report(spec: &ValidatedCluster, observed: &Observed, at: Ordinal, floor: Opti
         partitioning: Some(Default::default()),
         backup: Some(BackupStatus {
             live_schedules: true,
+            can_encrypt: true,
             ..BackupStatus::default()
         }),
         variables: Some(VariableStatus {

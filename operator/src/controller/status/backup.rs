@@ -3,7 +3,7 @@
 use flower_api::backup::{BackupStatus, MAX_WINDOWS};
 use jiff::Timestamp;
 
-use super::{Inputs, footprint::INTERVAL_SECONDS};
+use super::{Inputs, footprint::INTERVAL_SECONDS, keys};
 use crate::{
     conditions::{self, Reason, Type, Wanted},
     controller::{
@@ -15,6 +15,13 @@ use crate::{
         backup::{ArchiveStatus, RecoverableWindow, TimeRange},
     },
 };
+
+/// The reasons that a condition prefers when groups differ.
+const FAILURES: [Reason; 3] = [
+    Reason::ArchivingFailed,
+    Reason::BackupKeyMissing,
+    Reason::DrillFailed,
+];
 
 /// RFC 3339 with a fixed width, so that times can be compared as text.
 pub(crate) fn time(unix_ms: u64) -> String {
@@ -64,8 +71,7 @@ pub(super) fn update(status: &mut FlowerClusterStatus, all: &[Inputs<'_>]) {
             .iter()
             .zip(&archives)
             .map(|(inputs, archive)| condition(type_, inputs, archive));
-        let failed =
-            |one: &Wanted| matches!(one.reason, Reason::ArchivingFailed | Reason::DrillFailed);
+        let failed = |one: &Wanted| FAILURES.contains(&one.reason);
         match each
             .min_by_key(|one| (one.status, !failed(one)))
             .filter(|_| shown)
@@ -79,10 +85,12 @@ pub(super) fn update(status: &mut FlowerClusterStatus, all: &[Inputs<'_>]) {
 /// The end of the window moves constantly, so on its own it is updated only when `due`.
 fn archive(old: ArchiveStatus, report: Option<&BackupStatus>, due: bool) -> ArchiveStatus {
     let Some(report) = report else { return old };
+    let encryption = keys::of_group(old.encryption.as_ref(), report);
     // A new leader knows nothing until it has read the store.
     let Some(window) = report.window else {
         return ArchiveStatus {
             error: report.error.clone().or(old.error),
+            encryption,
             ..old
         };
     };
@@ -104,6 +112,7 @@ fn archive(old: ArchiveStatus, report: Option<&BackupStatus>, due: bool) -> Arch
         last_drill_at: report.last_drill.as_ref().map(|one| time(one.at_ms)),
         drill_error: report.last_drill.as_ref().and_then(|one| one.error.clone()),
         error: report.error.clone(),
+        encryption,
     };
     if due || new != old {
         new.recoverable_to = Some(time(window.latest_ms));
@@ -138,6 +147,7 @@ fn window(archives: &[&ArchiveStatus]) -> Option<RecoverableWindow> {
         recoverable_from: latest.from,
         recoverable_to: latest.to,
         earlier_windows: all,
+        encryption: keys::of_cluster(archives),
     })
 }
 
@@ -172,6 +182,9 @@ fn condition(type_: Type, inputs: &Inputs<'_>, archive: &ArchiveStatus) -> Wante
         match (&archive.error, &archive.last_snapshot_at) {
             _ if hibernation::is_active(inputs.cluster, inputs.observed) => {
                 (Reason::Hibernated, "the cluster is hibernated")
+            }
+            (Some(error), _) if archive.encryption.as_ref().is_some_and(|one| one.blocked) => {
+                (Reason::BackupKeyMissing, error.as_str())
             }
             (Some(error), _) => (Reason::ArchivingFailed, error.as_str()),
             (None, None)

@@ -10,7 +10,7 @@ use jiff::{Timestamp, tz::TimeZone};
 use super::{Refusal, refuse, seconds_within};
 use crate::{
     conditions::Reason::BackupInvalid,
-    crd::{FlowerCluster, backup as spec},
+    crd::{FlowerCluster, backup as spec, encryption::Encryption},
 };
 
 /// A store as the node sees it, and the volume that it needs.
@@ -21,12 +21,42 @@ pub(crate) struct Location {
     pub directory: String,
     pub secret: Option<String>,
     pub claim: Option<String>,
+    pub keys: Option<Keys>,
+}
+
+/// The Secret with a store's encryption keys.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Keys {
+    pub secret: String,
+    /// Where it is mounted.
+    pub directory: String,
+}
+
+impl Keys {
+    /// The Secret's entry with the keys.
+    pub const ENTRY: &str = "keys";
+}
+
+impl Location {
+    /// Adds the keys, in a directory that is named after the store.
+    fn with_keys(mut self, name: &str, encryption: Option<&Encryption>) -> Self {
+        if let Some(encryption) = encryption {
+            let directory = format!("/etc/flower/{name}-keys");
+            self.store.keys_file = Some(format!("{directory}/{}", Keys::ENTRY));
+            self.keys = Some(Keys {
+                secret: encryption.secret_name.clone(),
+                directory,
+            });
+        }
+        self
+    }
 }
 
 /// Valid backup settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backup {
     pub(crate) location: Location,
+    pub(crate) previous: Vec<Location>,
     pub(crate) schedule: String,
     pub(crate) drill_schedule: Option<String>,
     pub(crate) suspended: bool,
@@ -59,7 +89,8 @@ pub struct Restore {
 
 pub(super) fn backup(spec: &spec::Backup) -> Result<Backup, Refusal> {
     Ok(Backup {
-        location: location("backup", &spec.store)?,
+        location: location("backup", &spec.store)?.with_keys("backup", spec.encryption.as_ref()),
+        previous: previous_stores(spec)?,
         schedule: schedule("schedule", &spec.schedule)?,
         drill_schedule: spec
             .drill_schedule
@@ -117,11 +148,32 @@ pub(super) fn restore(object: &FlowerCluster) -> Result<Option<Restore>, Refusal
         }
     };
     Ok(Some(Restore {
-        location: location("restore", &spec.store)?,
+        location: restore_location(spec)?,
         source: spec.cluster_id.clone().map(ClusterId),
         target,
         automatic: false,
     }))
+}
+
+/// `spec.restore.store`, as the pods mount it.
+pub(crate) fn restore_location(spec: &spec::Restore) -> Result<Location, Refusal> {
+    Ok(location("restore", &spec.store)?.with_keys("restore", spec.encryption.as_ref()))
+}
+
+/// `spec.backup.previousStores`, as the pods mount them.
+pub(crate) fn previous_stores(spec: &spec::Backup) -> Result<Vec<Location>, Refusal> {
+    let mut all = Vec::new();
+    for (index, previous) in spec.previous_stores.iter().enumerate() {
+        let name = format!("previous-{index}");
+        match locate(&previous.store, format!("/etc/flower/{name}")) {
+            Ok(location) => all.push(location.with_keys(&name, previous.encryption.as_ref())),
+            Err(why) => {
+                let why = format!("spec.backup.previousStores[{index}].store is invalid: {why}");
+                return refuse(BackupInvalid, why);
+            }
+        }
+    }
+    Ok(all)
 }
 
 fn unix_ms(time: &str) -> Result<u64, Refusal> {
@@ -164,6 +216,7 @@ pub(super) fn locate(spec: &spec::Store, directory: String) -> Result<Location, 
         region: spec.region.clone(),
         credentials_dir: spec.secret_name.as_ref().map(|_| directory.clone()),
         workload_identity: spec.workload_identity,
+        keys_file: None,
     };
     store.check()?;
     Ok(Location {
@@ -171,6 +224,7 @@ pub(super) fn locate(spec: &spec::Store, directory: String) -> Result<Location, 
         directory,
         secret: spec.secret_name.clone(),
         claim: spec.claim_name.clone(),
+        keys: None,
     })
 }
 

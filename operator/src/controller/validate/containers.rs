@@ -207,6 +207,8 @@ fn mounts_whole(volume: &Volume, secret: &str) -> bool {
 /// A pod that lists one claim as two volumes never starts.
 fn check_claims(spec: &FlowerClusterSpec, cluster: &ClusterName) -> Result<(), Refusal> {
     let backup = spec.backup.iter().map(|one| &one.store);
+    let previous = spec.backup.iter().flat_map(|one| &one.previous_stores);
+    let backup = backup.chain(previous.map(|one| &one.store));
     let stores = backup.chain(spec.restore.iter().map(|one| &one.store));
     let mut used: HashSet<&String> = stores.filter_map(|one| one.claim_name.as_ref()).collect();
     let data = format!("{CLAIM_TEMPLATE}-{cluster}-g");

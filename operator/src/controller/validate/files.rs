@@ -68,6 +68,8 @@ pub(super) fn pod(spec: &FlowerClusterSpec) -> Result<Pod, Refusal> {
 /// A pod that lists one claim as two volumes never starts.
 fn is_used(spec: &FlowerClusterSpec, claim: &String) -> bool {
     let backup = spec.backup.iter().map(|one| &one.store);
+    let previous = spec.backup.iter().flat_map(|one| &one.previous_stores);
+    let backup = backup.chain(previous.map(|one| &one.store));
     let stores = backup.chain(spec.restore.iter().map(|one| &one.store));
     let volumes = spec.pod.volumes.iter();
     let volumes = volumes.filter_map(|one| Some(&one.persistent_volume_claim.as_ref()?.claim_name));

@@ -184,7 +184,7 @@ fn refused(
             status.phase = RestoreStage::Cancelled
         }
         _ if is_unsupported(error) => {
-            let why = "the running version cannot restore a partition; upgrade spec.image, and create this FlowerRestore again";
+            let why = "the running version cannot restore a partition, or not from an earlier archive; upgrade spec.image, and create this FlowerRestore again";
             return fail(request, status, why);
         }
         (Some(code::UNKNOWN_RESTORE | wire::code::UNKNOWN_PARTITION), Request::Discard) => {

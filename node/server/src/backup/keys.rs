@@ -1,0 +1,164 @@
+//! The leader's use of its key file: it rereads it each round, and uploads nothing without it.
+
+use anyhow::{Result, ensure};
+use flower_api::backup::encryption::{EncryptionStatus, Key, NeededKey};
+use rand::Rng;
+
+use super::{
+    catalog::{self, Catalog},
+    encryption::{self, KeyError},
+    key_history,
+    leader::{Leader, State},
+    store::Folder,
+};
+use crate::env::LaneId;
+
+/// The probe intervals after which the keys of finished timelines are listed again.
+const SURVEY_PROBES: u32 = 30;
+
+/// What a leader knows about keys.
+#[derive(Default)]
+pub(super) struct Keys {
+    /// The contents of the key file; empty without a valid one.
+    loaded: Vec<Key>,
+    error: Option<String>,
+    /// The keys of the timelines that no leader writes any more, once they have been read.
+    finished: Option<Vec<NeededKey>>,
+}
+
+impl Keys {
+    /// The id of the key that encrypts.
+    pub fn first_id(&self) -> Option<String> {
+        self.loaded.first().map(|key| key.id().to_string())
+    }
+
+    /// Notes whether a round of archiving has failed for lack of a key.
+    pub fn record(&mut self, round: &Result<()>) {
+        let error = round.as_ref().err().filter(|error| error.is::<KeyError>());
+        self.error = error.map(|error| format!("{error:#}"));
+    }
+}
+
+impl State {
+    /// Whether the newest snapshot needs another key than the first, or is plaintext.
+    pub fn has_outdated_key(&self) -> bool {
+        let newest = self.catalog.manifests.last();
+        (self.keys.first_id().zip(newest)).is_some_and(|(id, newest)| newest.keys != [id])
+    }
+
+    pub fn encryption(&self) -> Option<EncryptionStatus> {
+        let keys = &self.keys;
+        if keys.loaded.is_empty() && keys.error.is_none() {
+            return None;
+        }
+        let finished = keys.finished.clone().filter(|_| self.audited);
+        let with_own =
+            |finished| key_history::merge([finished, self.catalog.needed_keys()].concat());
+        Some(EncryptionStatus {
+            keys: keys.loaded.iter().map(|key| key.id().to_string()).collect(),
+            needed: finished.map(with_own),
+            error: keys.error.clone(),
+        })
+    }
+}
+
+impl Leader {
+    pub(super) fn encrypts(&self) -> bool {
+        self.archive.settings.store.keys_file.is_some()
+    }
+
+    /// Fails if this node would add plaintext to an archive that `is_encrypted`.
+    pub(super) fn refuse_plaintext(&self, is_encrypted: bool) -> Result<()> {
+        let why = "the archive is encrypted, but FLOWER_BACKUP_KEYS_FILE (spec.backup.encryption) \
+                   is not set on this node; set it again. To back up without encryption, change \
+                   the backup URL to a new prefix";
+        ensure!(self.encrypts() || !is_encrypted, KeyError(why.into()));
+        Ok(())
+    }
+
+    /// Rereads the key file. `in_use` is the id of the key that the archive has last used.
+    pub(super) async fn load_keys(&self, in_use: Option<&str>) -> Result<()> {
+        if !self.encrypts() {
+            return self.refuse_plaintext(in_use.is_some());
+        }
+        let root = self.archive.root().await?;
+        let reload = move || root.keyring().map_or(Ok(Vec::new()), |ring| ring.reload());
+        let read = self.archive.env.run_on(LaneId::Archive, reload).await?;
+        self.state.lock().keys.loaded = read.as_ref().map_or(Vec::new(), Vec::clone);
+        match (read, in_use) {
+            (Err(why), Some(id)) => {
+                Err(KeyError(format!("{why}; the archive needs key {id}")).into())
+            }
+            (read, _) => read.map(drop),
+        }
+    }
+
+    /// Encrypts a chunk if there is a key file, and adds the id of the key to `used`.
+    pub(super) async fn seal(
+        &self,
+        folder: &Folder,
+        name: &str,
+        chunk: Vec<u8>,
+        used: &mut Vec<String>,
+    ) -> Result<Vec<u8>> {
+        if !self.encrypts() {
+            return Ok(chunk);
+        }
+        let key = self.state.lock().keys.loaded.first().cloned();
+        let key = key.ok_or_else(|| KeyError("the backup key file has no valid key".into()))?;
+        let id = key.id().to_string();
+        if !used.contains(&id) {
+            used.push(id);
+        }
+        let salt: [u8; 32] = self.archive.salts.lock().random();
+        let path = folder.path(name);
+        let seal = move || encryption::seal(&key, salt, &path, chunk);
+        self.archive.env.run_on(LaneId::Archive, seal).await?
+    }
+
+    /// Keeps track of the keys that earlier timelines and removed groups need.
+    pub(super) async fn keep_surveying_keys(&self) {
+        let (env, settings) = (&self.archive.env, &self.archive.settings);
+        let mut surveyed = None;
+        while self.encrypts() {
+            let (groups, now) = (self.remaining_groups().ok().flatten(), env.clock.mono());
+            if surveyed.is_none_or(|(known, until)| known != groups || now >= until) {
+                match self.finished_keys(groups).await {
+                    Ok(keys) => {
+                        self.state.lock().keys.finished = Some(keys);
+                        surveyed = Some((groups, now + SURVEY_PROBES * settings.probe_interval()));
+                    }
+                    Err(error) => debug!(%error, "cannot list the keys of earlier timelines"),
+                }
+            }
+            env.tick(settings.probe_interval()).await;
+        }
+    }
+
+    /// `remaining` is the number of groups, in a group 0 that has removed some.
+    async fn finished_keys(&self, remaining: Option<u32>) -> Result<Vec<NeededKey>> {
+        let (archive, current) = (&self.archive, self.archive.recovery()?);
+        let mut groups = Vec::new();
+        if current > 0 {
+            groups.push((archive.group().await?, current));
+        }
+        if let Some(remaining) = remaining {
+            let (root, cluster) = (archive.root().await?, archive.cluster()?);
+            for group in catalog::groups(&root, &cluster).await? {
+                if group.0 >= remaining {
+                    groups.push((catalog::group_folder(&root, &cluster, group), u32::MAX));
+                }
+            }
+        }
+        let mut keys = Vec::new();
+        for (group, end) in groups {
+            for recovery in catalog::timelines(&group).await? {
+                if recovery < end {
+                    let timeline = catalog::timeline_folder(&group, recovery);
+                    keys.extend(Catalog::read(&timeline).await?.needed_keys());
+                }
+            }
+        }
+        Ok(keys)
+    }
+}
