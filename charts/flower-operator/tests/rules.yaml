@@ -375,6 +375,23 @@ tests:
               description: A period that ended within the last hour cannot be restored.
               runbook_url: RUNBOOKS/FlowerBackupGap.md
       - { eval_time: 75m, alertname: FlowerBackupGap, exp_alerts: [] }
+  - name: BackupKeyMissing
+    interval: 1m
+    input_series:
+      - series: flower_backup_keys_missing{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 0 1 0x10
+      - series: flower_backup_keys_missing{namespace="shop", flower_cluster="orders", flower_group="1"}
+        values: 0 2x10
+    alert_rule_test:
+      - { eval_time: 2m, alertname: FlowerBackupKeyMissing, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: FlowerBackupKeyMissing
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: orders, flower_group: "1" }
+            exp_annotations:
+              summary: The backups of shop/orders lack an encryption key
+              description: Uploads have stopped, or a part of the archive cannot be restored.
+              runbook_url: RUNBOOKS/FlowerBackupKeyMissing.md
   - name: BackupUnverified
     interval: 1m
     input_series:

@@ -305,6 +305,97 @@ spec:
                     maxLength: 128
                     nullable: true
                     type: string
+                  encryption:
+                    description: Encrypts snapshots and the log. To turn it off again, also change the store's URL.
+                    nullable: true
+                    properties:
+                      secretName:
+                        description: |-
+                          A Secret whose entry `keys` has one 256-bit key per line, in base64 or hex. The first key
+                          encrypts, and all decrypt. The operator never creates or changes it, so keep a copy elsewhere.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                    required:
+                    - secretName
+                    type: object
+                  previousStores:
+                    description: Up to 4 stores that FlowerRestores also read, for times before `store` was used.
+                    items:
+                      description: A store with earlier backups of the cluster, or of one that it was restored from.
+                      properties:
+                        encryption:
+                          description: Their keys, if those are not in the Secret of `spec.backup.encryption`.
+                          nullable: true
+                          properties:
+                            secretName:
+                              description: |-
+                                A Secret whose entry `keys` has one 256-bit key per line, in base64 or hex. The first key
+                                encrypts, and all decrypt. The operator never creates or changes it, so keep a copy elsewhere.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                                rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                          required:
+                          - secretName
+                          type: object
+                        store:
+                          description: Where they are. It is only read.
+                          properties:
+                            claimName:
+                              description: For a `file://` URL, a claim that all pods can mount.
+                              maxLength: 253
+                              minLength: 1
+                              nullable: true
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                                rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                            endpoint:
+                              description: |-
+                                URL that replaces the provider's public endpoint. For S3, a host that starts with
+                                `{bucket}.` selects virtual-hosted addressing.
+                              maxLength: 1024
+                              nullable: true
+                              type: string
+                            region:
+                              description: S3 region; us-east-1 when absent.
+                              maxLength: 64
+                              nullable: true
+                              type: string
+                            secretName:
+                              description: A Secret with the credentials for the store.
+                              maxLength: 253
+                              minLength: 1
+                              nullable: true
+                              type: string
+                              x-kubernetes-validations:
+                              - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                                rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                            url:
+                              description: |-
+                                `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///PATH`
+                                within `claimName`.
+                              maxLength: 1024
+                              minLength: 1
+                              type: string
+                            workloadIdentity:
+                              default: false
+                              description: Allows credentials from the pod's environment and the cloud's metadata service.
+                              type: boolean
+                          required:
+                          - url
+                          type: object
+                      required:
+                      - store
+                      type: object
+                    maxItems: 4
+                    type: array
                   retention:
                     default: 168h
                     description: How far back a restore can go, from 1m to 87600h.
@@ -2874,6 +2965,23 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                  encryption:
+                    description: The keys of the backup, if it is encrypted.
+                    nullable: true
+                    properties:
+                      secretName:
+                        description: |-
+                          A Secret whose entry `keys` has one 256-bit key per line, in base64 or hex. The first key
+                          encrypts, and all decrypt. The operator never creates or changes it, so keep a copy elsewhere.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                          rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                    required:
+                    - secretName
+                    type: object
                   revision:
                     description: Restores the last state at or before this revision. Requires a single group.
                     format: int64
@@ -3307,6 +3415,31 @@ spec:
                       - to
                       type: object
                     type: array
+                  encryption:
+                    description: The encryption keys of all groups.
+                    nullable: true
+                    properties:
+                      blocked:
+                        description: Whether uploads have stopped for lack of a key.
+                        type: boolean
+                      keys:
+                        description: The keys that the leaders have read from the Secret, in its order. The first one encrypts.
+                        items:
+                          type: string
+                        type: array
+                      missingKeys:
+                        description: The needed keys that are not in the Secret.
+                        items:
+                          type: string
+                        type: array
+                      neededKeys:
+                        description: |-
+                          The keys that restores need, and `plaintext` while a part of the archive is not encrypted.
+                          Absent until that is known.
+                        items:
+                          type: string
+                        type: array
+                    type: object
                   recoverableFrom:
                     description: Earliest time.
                     type: string
@@ -3451,6 +3584,31 @@ spec:
                             - to
                             type: object
                           type: array
+                        encryption:
+                          description: Its encryption keys.
+                          nullable: true
+                          properties:
+                            blocked:
+                              description: Whether uploads have stopped for lack of a key.
+                              type: boolean
+                            keys:
+                              description: The keys that the leaders have read from the Secret, in its order. The first one encrypts.
+                              items:
+                                type: string
+                              type: array
+                            missingKeys:
+                              description: The needed keys that are not in the Secret.
+                              items:
+                                type: string
+                              type: array
+                            neededKeys:
+                              description: |-
+                                The keys that restores need, and `plaintext` while a part of the archive is not encrypted.
+                                Absent until that is known.
+                              items:
+                                type: string
+                              type: array
+                          type: object
                         error:
                           description: Why archiving is failing.
                           nullable: true
@@ -4385,6 +4543,14 @@ spec:
                 maxLength: 63
                 pattern: ^[a-z0-9][-_a-z0-9]*$
                 type: string
+              sourceClusterId:
+                description: |-
+                  The ID of a cluster that this one was restored from, to get a state that it had after the
+                  restored point. Earlier states do not need it.
+                maxLength: 64
+                minLength: 1
+                nullable: true
+                type: string
               time:
                 description: The partition gets its last state at or before this RFC 3339 time.
                 format: date-time
@@ -4412,6 +4578,8 @@ spec:
             x-kubernetes-validations:
             - message: only undo and discardUndo can change; create another FlowerRestore
               rule: self.clusterName == oldSelf.clusterName && self.partitionName == oldSelf.partitionName && self.time == oldSelf.time && self.withoutTimers == oldSelf.withoutTimers
+            - message: only undo and discardUndo can change; create another FlowerRestore
+              rule: has(self.sourceClusterId) == has(oldSelf.sourceClusterId) && (!has(self.sourceClusterId) || self.sourceClusterId == oldSelf.sourceClusterId)
             - message: undo cannot be taken back; create another FlowerRestore
               rule: self.undo || !oldSelf.undo
             - message: set at most one of undo and discardUndo

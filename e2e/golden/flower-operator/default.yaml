@@ -6579,6 +6579,15 @@ spec:
             summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} have a gap
             description: A period that ended within the last hour cannot be restored.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupGap.md
+        - alert: FlowerBackupKeyMissing
+          expr: max by (namespace, flower_cluster, flower_group) (flower_backup_keys_missing) > 0
+          for: 2m
+          labels:
+            severity: critical
+          annotations:
+            summary: The backups of {{ $labels.namespace }}/{{ $labels.flower_cluster }} lack an encryption key
+            description: Uploads have stopped, or a part of the archive cannot be restored.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupKeyMissing.md
         - alert: FlowerBackupUnverified
           expr: max by (namespace, flower_cluster, flower_group) (flower_backup_drill_failed) == 1
           for: 5m
