@@ -24,6 +24,7 @@ pub mod deletion_protection;
 pub mod derived;
 pub mod dns_outage;
 pub mod drained;
+pub mod encryption;
 pub mod end_users;
 pub mod etcd_restored;
 pub mod expose;

@@ -2,6 +2,8 @@
 
 mod backup;
 mod clocks;
+mod earlier_archives;
+mod encryption;
 mod faults;
 mod groups;
 mod in_place;

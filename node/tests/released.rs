@@ -2,7 +2,8 @@
 //!
 //! Each folder here holds an application as one release stored it: the data directory of a single
 //! member, killed with entries past its last checkpoint; an export and, after the first release, a
-//! backup archive of the same state; and the expected results. Never regenerate these files.
+//! backup archive of the same state; and the expected results. `encrypted.tar.gz` is an archive in the
+//! first encrypted format, with its keys, for `backup_tls::encryption`. Never regenerate these files.
 
 mod archive;
 mod features;

@@ -3,6 +3,7 @@
 
 mod database;
 mod decoders;
+mod encryption;
 mod forms;
 mod values;
 
@@ -17,7 +18,7 @@ pub struct Target {
 }
 
 /// Every target.
-pub const TARGETS: [Target; 10] = [
+pub const TARGETS: [Target; 12] = [
     values::ARGUMENTS,
     values::RESULTS,
     forms::FORM,
@@ -28,6 +29,8 @@ pub const TARGETS: [Target; 10] = [
     decoders::IMPORT,
     decoders::SOURCE,
     decoders::SETTINGS,
+    encryption::KEYS,
+    encryption::HEADER,
 ];
 
 #[cfg(test)]

@@ -133,7 +133,8 @@ pub async fn reaches(fixture: &Fixture, name: &str, phase: &str) -> Result<Strin
     .await
 }
 
-async fn add(caller: &Caller, seq: u32) -> Result<()> {
+/// Adds a row with this number.
+pub async fn add(caller: &Caller, seq: u32) -> Result<()> {
     let row = json!({"client": MANUAL, "seq": seq, "note": ""});
     wait_for("the row is added", LIMIT, || async {
         let response = caller.mutate("add", &format!("manual-{seq}"), &row).await?;
@@ -144,7 +145,7 @@ async fn add(caller: &Caller, seq: u32) -> Result<()> {
 }
 
 /// The numbers of the rows that [`add`] has left.
-async fn rows(caller: &Caller) -> Result<Vec<u64>> {
+pub async fn rows(caller: &Caller) -> Result<Vec<u64>> {
     let page = json!({"client": MANUAL, "after": 0});
     let rows = caller.query_with_retries("page", "fresh", &page).await?;
     let rows = rows.as_array().into_iter().flatten();

@@ -189,7 +189,8 @@ impl Driver {
         for ordinal in 0..NODES_MAX {
             world.crash(&host(ordinal), false);
         }
-        world.configure(features.backup.map(|backup| backup.settings()));
+        let keys_file = world.backup_keys_file();
+        world.configure(features.backup.map(|backup| backup.settings(keys_file)));
         let rng = world.seeds.child("store").rng();
         let bucket = Bucket::new(InMemory::new(), rng, Service::HEALTHY);
         bucket.install();

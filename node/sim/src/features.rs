@@ -30,17 +30,20 @@ pub(crate) struct BackupPlan {
     snapshot_every_s: u64,
     retention_ms: u64,
     drills: bool,
+    encrypted: bool,
 }
 
 impl BackupPlan {
-    pub fn settings(&self) -> BackupSettings {
+    pub fn settings(&self, keys_file: String) -> BackupSettings {
         let every = |seconds: u64| {
             format!("*/{seconds} * * * * *")
                 .parse()
                 .expect("a schedule")
         };
+        let mut store = Bucket::location();
+        store.keys_file = self.encrypted.then_some(keys_file);
         BackupSettings {
-            store: Bucket::location(),
+            store,
             schedule: every(self.snapshot_every_s),
             drill_schedule: self.drills.then(|| every(10)),
             retention_ms: self.retention_ms,
@@ -67,6 +70,7 @@ impl Features {
             snapshot_every_s: *pick(rng, &[3, 6, 30]),
             retention_ms: *pick(rng, &[4_000, 600_000]),
             drills: rng.random_bool(0.3),
+            encrypted: plan.seed % 4 == 2,
         });
         let outvoted = plan.replicas >= 3 && rng.random_bool(0.07);
         let mut events = Vec::new();

@@ -129,6 +129,8 @@ fn window(world: &mut World) -> Result<Option<Window>, String> {
 
 /// Restores on the node, and empties it again.
 pub(crate) fn restore(world: &mut World, target: Target) -> Result<Restored, String> {
+    let mut store = Bucket::location();
+    store.keys_file = Some(world.backup_keys_file());
     let restored = world
         .script(|name, audit| async move {
             let cluster = Cluster::new(&name, &audit);
@@ -144,7 +146,7 @@ pub(crate) fn restore(world: &mut World, target: Target) -> Result<Restored, Str
                     address: peer(HOST),
                     size: 1,
                 },
-                store: Bucket::location(),
+                store,
                 source: None,
                 target,
                 groups: 1,

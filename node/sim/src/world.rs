@@ -23,6 +23,8 @@ use crate::{
     operator, users,
 };
 
+const KEYS_FILE: &str = "backup-keys";
+
 /// The client token of every run.
 pub const CLIENT_TOKEN: &str = "client-token-of-the-world";
 /// The admin token of every run.
@@ -79,7 +81,7 @@ impl World {
     /// Creates a simulation whose processes all start at once.
     ///
     /// # Panics
-    /// When there is no room for three small files.
+    /// When there is no room for four small files.
     pub fn new(shape: &Shape) -> Self {
         let mut sim = turmoil::Builder::new()
             .simulation_duration(Duration::from_secs(24 * 3_600))
@@ -94,6 +96,7 @@ impl World {
         let seeds = SeedTree::from_number(shape.seed);
         let auth = temporary_folder();
         write_tokens(auth.path());
+        std::fs::write(auth.path().join(KEYS_FILE), "5a".repeat(32)).expect("room for a key");
         let (audit, registry) = (Audit::default(), Registry::default());
         let mut places = BTreeMap::new();
         for name in &shape.hosts {
@@ -139,6 +142,11 @@ impl World {
             let mut serve = place.controls.serve();
             (serve.users, serve.backup) = (users.clone(), backup.clone());
         }
+    }
+
+    /// A file with a key for backups, which is the same in every simulation.
+    pub(crate) fn backup_keys_file(&self) -> String {
+        self.auth.path().join(KEYS_FILE).display().to_string()
     }
 
     /// Simulated time since the start.

@@ -15,25 +15,25 @@ use super::{
 };
 
 /// A time that separates the writes before this call from those after it.
-fn now() -> String {
+pub fn now() -> String {
     sleep(Duration::from_millis(20));
     let now = jiff::Timestamp::now().as_millisecond();
     sleep(Duration::from_millis(20));
     time(now as u64)
 }
 
-fn add(node: &Node, partition: &str, key: Option<&str>) -> Value {
+pub fn add(node: &Node, partition: &str, key: Option<&str>) -> Value {
     call_in(node, &format!("{partition}/m/add"), &json!({}), key)
 }
 
-fn restore(site: &Site, node: &Node, flags: &[&str]) -> Value {
+pub fn restore(site: &Site, node: &Node, flags: &[&str]) -> Value {
     site.run(
         node,
         &[&["partition", "restore", "acme", "--confirm=acme"], flags].concat(),
     )
 }
 
-fn restore_fails(site: &Site, node: &Node, flags: &[&str], reason: &str) {
+pub fn restore_fails(site: &Site, node: &Node, flags: &[&str], reason: &str) {
     let (at, ca) = (node.admin().0, site.path("tls/ca.crt"));
     let command = [
         "partition",

@@ -17,7 +17,7 @@ use super::support::{
 /// The world's clock, 2027-01-15T08:00:00Z.
 const NOW_MS: u64 = 1_800_000_000_000;
 
-fn store() -> Value {
+pub(super) fn store() -> Value {
     json!({ "url": "s3://bucket/shop", "secretName": "s3" })
 }
 
@@ -40,7 +40,7 @@ pub(super) fn respond(world: &World, phase: Phase) {
 }
 
 /// Reports a window between two ages in seconds.
-fn archive(world: &World, from: u64, to: u64) {
+pub(super) fn archive(world: &World, from: u64, to: u64) {
     let backup = &mut world.nodes.0.lock().backup;
     backup.last_snapshot = Some(snapshot());
     backup.window = Some(Window {

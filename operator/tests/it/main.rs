@@ -13,6 +13,7 @@ mod cordons;
 mod crd;
 mod damage;
 mod docs;
+mod encryption;
 mod expose;
 mod files;
 mod fuzz;

@@ -33,6 +33,8 @@ pub struct Operations {
     pub restores: BTreeMap<String, &'static str>,
     /// The id of the restore that ran last.
     pub last_restore: String,
+    /// The stores and the source that the last request for a restore has named.
+    pub searched: Value,
     /// Restores fail while this is set.
     pub store_is_down: bool,
     /// Restores keep reading the archive while this is set.
@@ -72,6 +74,10 @@ impl Catalog {
             _ if self.released => Err(refuse(wire::code::NOT_FOUND, "no such path")),
             path::SHRINK => {
                 Ok(self.shrink(nodes, call["groups"].as_u64().expect("a number") as usize))
+            }
+            path::RESTORE_FROM => {
+                self.operations.searched = call["from"].clone();
+                self.restore(path::RESTORE, &call["restore"])
             }
             _ if route.starts_with(path::RESTORE) => self.restore(route, call),
             _ => self.canaries(nodes, route, call),
