@@ -19,6 +19,7 @@ use super::{
     encryption::{NEW, OLD, is_blocked, needs, strs},
     groups::{Site, bootstrap, register},
     in_place::{add, now, restore, restore_fails},
+    send,
     tenants::{cluster, count, deploy, form},
     tls::write,
 };
@@ -40,6 +41,7 @@ fn settings(site: &Site, group: usize, store: &str, keys: Option<&str>) -> Vec<S
     let mut settings = Vec::from(site.settings(group));
     settings.retain(|flag| !flag.starts_with("--backup-url"));
     settings.push(format!("--backup-url={}", url(site, store)));
+    settings.push(format!("--files-url={}", url(site, "files")));
     settings.extend(keys.map(|keys| format!("--backup-keys-file={}", site.path(keys))));
     settings
 }
@@ -64,10 +66,10 @@ fn stop(site: &Site, node: &mut Node, store: &str) {
 }
 
 /// Restores the cluster `name` from the store `archive`.
-fn recover(site: &Site, nodes: &[Node; 2], name: &str, source: &str, target: &Value) {
+fn recover(site: &Site, nodes: &[Node], name: &str, source: &str, target: &Value) {
     for node in nodes {
         let call = json!({
-            "bootstrap": bootstrap(node, name), "source": source, "groups": 2, "target": target,
+            "bootstrap": bootstrap(node, name), "source": source, "groups": nodes.len(), "target": target,
             "store": { "url": site.archive(), "keysFile": site.path("old") },
         });
         let call = from_value(call).unwrap();
@@ -75,7 +77,9 @@ fn recover(site: &Site, nodes: &[Node; 2], name: &str, source: &str, target: &Va
         assert_eq!(job.error, None);
         leads(node);
     }
-    register(nodes.each_ref()).unwrap();
+    if let [first, second] = nodes {
+        register([first, second]).unwrap();
+    }
     nodes.iter().for_each(|node| drop(archived(node)));
 }
 
@@ -202,6 +206,47 @@ fn a_partition_goes_back_through_restores_but_not_into_another_history() {
         "no archive of cluster live was found",
     );
     assert_eq!(count(node, "acme"), 4);
+}
+
+#[test]
+fn a_partition_with_files_goes_back_to_a_source_with_fewer_groups() {
+    const FILES: &str = r#"
+import { files } from "@flower/sdk";
+files("scans", { maxBytes: 100 });
+"#;
+    let site = site();
+    let [mut live, _] = start(&site, "live", "archive", "old");
+    form(&live);
+    deploy(&site, &live, false, FILES);
+    site.run(&live, &["partition", "create", "acme"]);
+    add(&live, "acme", None);
+    let upload = send(&live, "acme/files/scans", &json!("bytes"), None);
+    assert!(upload.status.is_success(), "{upload:?}");
+    archived(&live);
+    let before = now();
+    add(&live, "acme", None);
+    stop(&site, &mut live, "archive");
+
+    let nodes = start(&site, "second", "archive", "both");
+    recover(&site, &nodes[..1], "second", "live", &json!("latest"));
+    let call = from_value(bootstrap(&nodes[1], "second")).unwrap();
+    wait(nodes[1].admin_client().bootstrap(&nodes[1].admin(), &call)).unwrap();
+    register(nodes.each_ref()).unwrap();
+    site.run(&nodes[0], &["partition", "move", "acme", "--group=1"]);
+    let restored = restore(&site, &nodes[0], &["--time", &before]);
+    assert!(
+        restored["warnings"][0]
+            .to_string()
+            .contains("flower files check"),
+        "{restored}"
+    );
+    assert_eq!(count(&nodes[0], "acme"), 1);
+    let checked = site.run(&nodes[0], &["files", "check"]);
+    assert_eq!(
+        [&checked["files"], &checked["missing"]],
+        [1, 0],
+        "{checked}"
+    );
 }
 
 /// An encrypted cluster with one row in the partition `acme` of group 1.

@@ -11,7 +11,7 @@ use super::{
     leader::{Leader, State},
     store::Folder,
 };
-use crate::env::LaneId;
+use crate::env::{LaneId, Mono};
 
 /// The probe intervals after which the keys of finished timelines are listed again.
 const SURVEY_PROBES: u32 = 30;
@@ -22,8 +22,8 @@ pub(super) struct Keys {
     /// The contents of the key file; empty without a valid one.
     loaded: Vec<Key>,
     error: Option<String>,
-    /// The keys of the timelines that no leader writes any more, once they have been read.
-    finished: Option<Vec<NeededKey>>,
+    /// The keys that the whole archive needed when it was last read.
+    surveyed: Option<Vec<NeededKey>>,
 }
 
 impl Keys {
@@ -46,17 +46,24 @@ impl State {
         (self.keys.first_id().zip(newest)).is_some_and(|(id, newest)| newest.keys != [id])
     }
 
+    /// The keys of the current timeline; none until it has been listed.
+    fn current_keys(&self) -> Vec<NeededKey> {
+        match self.audited {
+            true => self.catalog.needed_keys(),
+            false => Vec::new(),
+        }
+    }
+
     pub fn encryption(&self) -> Option<EncryptionStatus> {
         let keys = &self.keys;
         if keys.loaded.is_empty() && keys.error.is_none() {
             return None;
         }
-        let finished = keys.finished.clone().filter(|_| self.audited);
-        let with_own =
-            |finished| key_history::merge([finished, self.catalog.needed_keys()].concat());
+        let surveyed = keys.surveyed.clone().filter(|_| self.audited);
+        let update = |surveyed| key_history::merge([surveyed, self.current_keys()].concat());
         Some(EncryptionStatus {
             keys: keys.loaded.iter().map(|key| key.id().to_string()).collect(),
-            needed: finished.map(with_own),
+            needed: surveyed.map(update),
             error: keys.error.clone(),
         })
     }
@@ -122,11 +129,17 @@ impl Leader {
         let mut surveyed = None;
         while self.encrypts() {
             let (groups, now) = (self.remaining_groups().ok().flatten(), env.clock.mono());
-            if surveyed.is_none_or(|(known, until)| known != groups || now >= until) {
+            // A key that leaves the current timeline stays listed until the next survey, which finds
+            // any other use that it has gained since the last.
+            let current = self.state.lock().current_keys();
+            let ids = Vec::from_iter(current.iter().map(|key| key.id.clone()));
+            let scope = (groups, ids);
+            let is_due = |(known, until): &(_, Mono)| *known != scope || now >= *until;
+            if surveyed.as_ref().is_none_or(is_due) {
                 match self.finished_keys(groups).await {
                     Ok(keys) => {
-                        self.state.lock().keys.finished = Some(keys);
-                        surveyed = Some((groups, now + SURVEY_PROBES * settings.probe_interval()));
+                        self.state.lock().keys.surveyed = Some([keys, current].concat());
+                        surveyed = Some((scope, now + SURVEY_PROBES * settings.probe_interval()));
                     }
                     Err(error) => debug!(%error, "cannot list the keys of earlier timelines"),
                 }
