@@ -320,7 +320,7 @@ pub const ALL: &[Part] = &[
             &[t::schedules::TEST],
         ],
         // Only one SeaweedFS can run at a time.
-        exclusive: &[t::encryption::TEST, t::files::TEST],
+        exclusive: &[t::encryption::TEST, t::kept_backups::TEST, t::files::TEST],
         ..EMPTY
     },
     Part {

@@ -39,6 +39,7 @@ pub mod helm_test;
 pub mod hibernation;
 pub mod image_rollback;
 pub mod image_trial;
+pub mod kept_backups;
 pub mod large_bundle;
 pub mod leader_killed;
 pub mod loaded;

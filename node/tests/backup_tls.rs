@@ -7,8 +7,10 @@ mod encryption;
 mod faults;
 mod groups;
 mod in_place;
+mod kept;
 pub mod s3;
 mod schedules;
+mod second_store;
 mod tenants;
 mod tls;
 

@@ -47,6 +47,10 @@ pub enum Type {
     MemoryAtRisk,
     /// No group takes scheduled snapshots or drills.
     BackupsSuspended,
+    /// The kept snapshots are sound, and none that is due has failed.
+    SnapshotsKept,
+    /// The second store has every group's archive, and is less than five minutes behind.
+    BackupCopied,
     /// The API server refuses to delete the object.
     DeletionProtected,
     /// Every Gateway has accepted the HTTPRoute.
@@ -77,6 +81,8 @@ impl Type {
             Self::VolumesExpandable => "VolumesExpandable",
             Self::MemoryAtRisk => "MemoryAtRisk",
             Self::BackupsSuspended => "BackupsSuspended",
+            Self::SnapshotsKept => "SnapshotsKept",
+            Self::BackupCopied => "BackupCopied",
             Self::DeletionProtected => "DeletionProtected",
             Self::RouteAccepted => "RouteAccepted",
             Self::SidecarsHealthy => "SidecarsHealthy",
@@ -259,6 +265,13 @@ reasons! {
     // BackupsSuspended
     Suspended,
     SuspensionPending,
+    // SnapshotsKept and BackupCopied
+    Kept,
+    KeepPending,
+    KeepFailed,
+    Copied,
+    CopyBehind,
+    CopyFailed,
     // FlowerPartitions
     ClusterMissing,
     ClusterUnavailable,

@@ -298,6 +298,60 @@ spec:
                       Makes a new cluster restore the newest archive at `store`, and start empty only if there is
                       none. It has no effect on a cluster with data, and changing it restarts no pod.
                     type: boolean
+                  copy:
+                    description: A second store that receives a copy of the archive. Flower never deletes there.
+                    nullable: true
+                    properties:
+                      store:
+                        description: Where the copy is written. Its credentials need no permission to delete.
+                        properties:
+                          claimName:
+                            description: For a `file://` URL, a claim that all pods can mount.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                          endpoint:
+                            description: |-
+                              URL that replaces the provider's public endpoint. For S3, a host that starts with
+                              `{bucket}.` selects virtual-hosted addressing.
+                            maxLength: 1024
+                            nullable: true
+                            type: string
+                          region:
+                            description: S3 region; us-east-1 when absent.
+                            maxLength: 64
+                            nullable: true
+                            type: string
+                          secretName:
+                            description: A Secret with the credentials for the store.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: 'must be a valid object name: lowercase letters, digits, ''-'' and ''.'''
+                              rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+                          url:
+                            description: |-
+                              `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://CONTAINER/PREFIX`, or `file:///PATH`
+                              within `claimName`.
+                            maxLength: 1024
+                            minLength: 1
+                            type: string
+                          workloadIdentity:
+                            default: false
+                            description: Allows credentials from the pod's environment and the cloud's metadata service.
+                            type: boolean
+                        required:
+                        - url
+                        type: object
+                    required:
+                    - store
+                    type: object
                   drillSchedule:
                     description: Cron schedule of restore drills, in UTC. Disabled when absent. Changing it restarts no pod.
                     maxLength: 128
@@ -319,6 +373,32 @@ spec:
                           rule: self.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
                     required:
                     - secretName
+                    type: object
+                  keep:
+                    description: Daily, monthly and yearly snapshots that outlast `retention`.
+                    nullable: true
+                    properties:
+                      daily:
+                        default: 0
+                        description: The number of days.
+                        format: int32
+                        maximum: 1000.0
+                        minimum: 0.0
+                        type: integer
+                      monthly:
+                        default: 0
+                        description: The number of months whose first snapshot is kept.
+                        format: int32
+                        maximum: 1200.0
+                        minimum: 0.0
+                        type: integer
+                      yearly:
+                        default: 0
+                        description: The number of years whose first snapshot is kept.
+                        format: int32
+                        maximum: 100.0
+                        minimum: 0.0
+                        type: integer
                     type: object
                   previousStores:
                     description: Up to 4 stores that FlowerRestores also read, for times before `store` was used.
@@ -2980,6 +3060,14 @@ spec:
                     required:
                     - secretName
                     type: object
+                  keptSnapshot:
+                    description: |-
+                      Restores the kept snapshot with this name: a date such as 2026-03-01, or the name of a
+                      FlowerBackup with `keepFor`. It replaces `time` and `revision`.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
                   revision:
                     description: Restores the last state at or before this revision. Requires a single group.
                     format: int64
@@ -3455,7 +3543,8 @@ spec:
               conditions:
                 description: |-
                   Ready, Accepted, Available, Progressing, Degraded, QuorumAtRisk, StorageAtRisk,
-                  StaleSpec, AppDeployed, Archiving, BackupVerified, ReferencesResolved, CertificateValid,
+                  StaleSpec, AppDeployed, Archiving, BackupVerified, SnapshotsKept, BackupCopied,
+                  ReferencesResolved, CertificateValid,
                   VolumesExpandable, MemoryAtRisk, BackupsSuspended, DeletionProtected, RouteAccepted,
                   SidecarsHealthy, Reconciling, Stalled.
                 items:
@@ -3562,6 +3651,32 @@ spec:
                       description: The state of this group's backups.
                       nullable: true
                       properties:
+                        copy:
+                          description: The copy in the second store.
+                          nullable: true
+                          properties:
+                            error:
+                              description: Why copying is failing.
+                              nullable: true
+                              type: string
+                            lagSeconds:
+                              description: Age of the oldest write that only the first store has, rounded down to whole minutes.
+                              format: int64
+                              minimum: 0.0
+                              type: integer
+                            pendingSnapshots:
+                              description: Snapshots that are still to be copied.
+                              format: int64
+                              minimum: 0.0
+                              type: integer
+                            restorable:
+                              description: Whether a restore from the copy is possible.
+                              type: boolean
+                          required:
+                          - lagSeconds
+                          - pendingSnapshots
+                          - restorable
+                          type: object
                         drillError:
                           description: Why that drill failed.
                           nullable: true
@@ -3611,6 +3726,30 @@ spec:
                           description: Why archiving is failing.
                           nullable: true
                           type: string
+                        kept:
+                          description: In group 0, the kept snapshots of all groups.
+                          nullable: true
+                          properties:
+                            count:
+                              description: Their number.
+                              format: int64
+                              minimum: 0.0
+                              type: integer
+                            error:
+                              description: Why one is damaged, or could not be made or deleted.
+                              nullable: true
+                              type: string
+                            newest:
+                              description: Time of the newest.
+                              nullable: true
+                              type: string
+                            oldest:
+                              description: Time of the oldest.
+                              nullable: true
+                              type: string
+                          required:
+                          - count
+                          type: object
                         lastDrillAt:
                           description: Time of the latest restore drill.
                           nullable: true
@@ -4157,6 +4296,15 @@ spec:
                 x-kubernetes-validations:
                 - message: clusterName cannot change; create another FlowerBackup
                   rule: self == oldSelf
+              keepFor:
+                description: |-
+                  Pins the state of all groups under this object's name, for a period such as 90d or 7y from
+                  the time of the backup. It can be added or raised later. Lowering or removing it, or deleting
+                  the object, does not end the pin.
+                maxLength: 16
+                nullable: true
+                pattern: ^[1-9][0-9]*[smhdy]$
+                type: string
             required:
             - clusterName
             type: object
@@ -4256,6 +4404,20 @@ spec:
                 - Completed
                 - Failed
                 type: string
+              pin:
+                description: The state that `keepFor` pins.
+                nullable: true
+                properties:
+                  time:
+                    description: 'Its time: the value for `spec.time` of a FlowerRestore.'
+                    type: string
+                  until:
+                    description: When the pin ends, unless it is released. Absent until the state is in the store.
+                    nullable: true
+                    type: string
+                required:
+                - time
+                type: object
               startedAt:
                 description: When the first upload started.
                 nullable: true

@@ -392,6 +392,34 @@ tests:
               summary: The backups of shop/orders lack an encryption key
               description: Uploads have stopped, or a part of the archive cannot be restored.
               runbook_url: RUNBOOKS/FlowerBackupKeyMissing.md
+  - name: BackupKeepFailing and BackupCopyFailing
+    interval: 1m
+    input_series:
+      - series: flower_backup_keep_failing{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 1x20
+      - series: flower_backup_copy_failing{namespace="shop", flower_cluster="orders", flower_group="0"}
+        values: 1x4 0x15
+      - series: flower_backup_copy_lag_seconds{namespace="shop", flower_cluster="orders", flower_group="1"}
+        values: 0+60x20
+    alert_rule_test:
+      - { eval_time: 12m, alertname: FlowerBackupKeepFailing, exp_alerts: [] }
+      - { eval_time: 12m, alertname: FlowerBackupCopyFailing, exp_alerts: [] }
+      - eval_time: 18m
+        alertname: FlowerBackupKeepFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders }
+            exp_annotations:
+              summary: A kept snapshot of shop/orders is missing or damaged
+              description: A state beyond the recovery window may not be restorable.
+              runbook_url: RUNBOOKS/FlowerBackupKeepFailing.md
+      - eval_time: 18m
+        alertname: FlowerBackupCopyFailing
+        exp_alerts:
+          - exp_labels: { severity: warning, namespace: shop, flower_cluster: orders, flower_group: "1" }
+            exp_annotations:
+              summary: The second backup store of shop/orders is behind
+              description: Recent writes can be restored only from the first store.
+              runbook_url: RUNBOOKS/FlowerBackupCopyFailing.md
   - name: BackupUnverified
     interval: 1m
     input_series:

@@ -6597,6 +6597,24 @@ spec:
             summary: A restore drill of {{ $labels.namespace }}/{{ $labels.flower_cluster }} failed
             description: The backup may not be restorable.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupUnverified.md
+        - alert: FlowerBackupKeepFailing
+          expr: max by (namespace, flower_cluster) (flower_backup_keep_failing) == 1
+          for: 15m
+          labels:
+            severity: warning
+          annotations:
+            summary: A kept snapshot of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is missing or damaged
+            description: A state beyond the recovery window may not be restorable.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupKeepFailing.md
+        - alert: FlowerBackupCopyFailing
+          expr: max by (namespace, flower_cluster, flower_group) (flower_backup_copy_failing == 1 or flower_backup_copy_lag_seconds > 300)
+          for: 10m
+          labels:
+            severity: warning
+          annotations:
+            summary: The second backup store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is behind
+            description: Recent writes can be restored only from the first store.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupCopyFailing.md
         - alert: FlowerClockSkewed
           expr: max by (namespace, flower_cluster, flower_group, pod) (flower_clock_skew_seconds) > 5
           for: 5m

@@ -39,7 +39,7 @@ members!(flower_api::backup::Store { check });
 variants!(flower_api::backup::Provider { E::S3 | E::Gcs | E::Azure | E::Directory });
 fields!(flower_api::backup::TakeBackup { name: _, verify: _ });
 variants!(flower_api::backup::Target { E::Latest | E::TimeMs {0: _} | E::Revision {0: _} });
-fields!(flower_api::backup::Restore { bootstrap: _, store: _, source: _, target: _, groups: _ });
+fields!(flower_api::backup::Restore { bootstrap: _, store: _, source: _, target: _, groups: _, .. }); // A format that grows.
 variants!(flower_api::backup::Phase { E::Running | E::Completed | E::Failed });
 fields!(flower_api::backup::Job { phase: _, done_bytes: _, total_bytes: _, snapshot: _, restored: _, error: _ });
 fields!(flower_api::backup::Snapshot { name: _, at_ms: _, revision: _, bytes: _ });
@@ -616,7 +616,7 @@ fields!(flower_operator::crd::backup::RestoreStatus { source: _, groups: _, warn
 fields!(flower_operator::crd::backup::RestoredGroup { group: _, time: _, revision: _ });
 fields!(flower_operator::crd::backup::RecoverableWindow { recoverable_from: _, recoverable_to: _, .. }); // A format that grows.
 fields!(flower_operator::crd::backup::ArchiveStatus { recoverable_from: _, recoverable_to: _, last_snapshot_at: _, last_drill_at: _, drill_error: _, error: _, .. }); // A format that grows.
-fields!(flower_operator::crd::backup::FlowerBackupSpec { cluster_name: _ });
+fields!(flower_operator::crd::backup::FlowerBackupSpec { cluster_name: _, .. }); // A format that grows.
 fields!(flower_operator::crd::backup::FlowerBackup { metadata: _, spec: _, status: _ });
 members!(flower_operator::crd::backup::FlowerBackup { new });
 variants!(flower_operator::crd::backup::BackupPhase { E::Pending | E::Running | E::Completed | E::Failed });

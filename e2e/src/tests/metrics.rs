@@ -29,10 +29,16 @@ pub const TEST: Test = Test {
 async fn run(fixture: Fixture) -> Result<String> {
     let flower = Flower::new(&fixture, "db");
     let server = S3::s3s().await?;
+    let store = server.store(&fixture).await?;
+    let mut copy = store.clone();
+    copy["url"] = json!("s3://backups/copy");
     let spec = json!({
         "monitoring": {"podMonitor": true},
         "tls": {"allowPlaintextClients": true},
-        "backup": {"store": server.store(&fixture).await?, "drillSchedule": "0 4 * * *"},
+        "backup": {
+            "store": store, "drillSchedule": "0 4 * * *", "keep": {"daily": 1},
+            "copy": {"store": copy},
+        },
     });
     flower.apply_app(&format!("{LEDGER}{JOBS}"), spec).await?;
     flower.ready(Duration::from_secs(180)).await?;

@@ -399,6 +399,14 @@ pub trait AdminApi: Send + Sync {
     async fn backup(&self, at: &Endpoint, _call: &TakeBackup) -> Result<Job, AdminError> {
         Err(unsupported(at, backup::path::BACKUP))
     }
+    /// Starts or polls the pinning of a snapshot of all groups, in group 0.
+    async fn pin_snapshot(
+        &self,
+        at: &Endpoint,
+        _call: &backup::kept::PinSnapshot,
+    ) -> Result<Job, AdminError> {
+        Err(unsupported(at, backup::path::PIN))
+    }
     /// Changes or suspends the group's backup schedules.
     async fn set_schedules(
         &self,

@@ -1,10 +1,13 @@
 //! Admin API for backups and restores. Times are Unix milliseconds.
 
+mod copy;
 pub mod encryption;
+pub mod kept;
 mod lineage;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::copy::CopyStatus;
 pub use self::lineage::{Archive, Archives, Lineage, ListArchives, Source};
 use crate::{
     admin::Bootstrap,
@@ -34,6 +37,12 @@ pub mod path {
     pub const ARCHIVES: &str = "/v1/admin/archives";
     /// Takes [`Schedules`](super::Schedules), on the leader.
     pub const SCHEDULES: &str = "/v1/admin/backup/schedules";
+    /// Takes [`PinSnapshot`](super::kept::PinSnapshot), on the leader of group 0.
+    pub const PIN: &str = "/v1/admin/backup/pin";
+    /// Takes [`ReleaseSnapshot`](super::kept::ReleaseSnapshot), on the leader of group 0.
+    pub const RELEASE: &str = "/v1/admin/backup/release";
+    /// Lists the [kept snapshots](super::kept::KeptSnapshot), on any node.
+    pub const KEPT: &str = "/v1/admin/backup/kept";
 }
 
 /// Error code for a listing that the object store did not complete.
@@ -181,6 +190,13 @@ pub struct Restore {
     /// The state to restore.
     #[serde(default)]
     pub target: Target,
+    /// The name of a kept snapshot to restore, in place of `target`.
+    #[serde(
+        default,
+        rename = "keptSnapshot",
+        skip_serializing_if = "Option::is_none"
+    )]
+    pub kept_snapshot: Option<String>,
     /// Number of groups in the new cluster. A source with more is refused.
     pub groups: u32,
 }
@@ -314,6 +330,12 @@ pub struct BackupStatus {
     /// Upper bound on the age of the oldest write that cannot be restored yet; 0 if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub unarchived_ms: Option<u64>,
+    /// The kept snapshots, on the leader of group 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kept: Option<kept::KeptStatus>,
+    /// The copy in the second store, if one is configured.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopyStatus>,
     /// Bytes uploaded since the node started.
     pub uploaded_bytes: u64,
     /// Why archiving, snapshots or retention are failing.

@@ -222,6 +222,13 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
     async fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
         tell(self, at, backup::path::BACKUP, Patience::Change, call).await
     }
+    async fn pin_snapshot(
+        &self,
+        at: &Endpoint,
+        call: &backup::kept::PinSnapshot,
+    ) -> Result<Job, AdminError> {
+        tell(self, at, backup::path::PIN, Patience::Change, call).await
+    }
     async fn set_schedules(
         &self,
         at: &Endpoint,

@@ -1,6 +1,8 @@
 //! `flower backup`: takes, verifies and lists backups.
 
+mod kept;
 mod keys;
+mod prune;
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +10,9 @@ use clap::{Args, Subcommand};
 use flower_api::{
     ClusterId, GroupId,
     admin::{AdminApi, AdminError},
-    backup::{Job, Phase, Snapshot, Source, TakeBackup, Window, encryption::NeededKey},
+    backup::{
+        Job, Phase, Snapshot, Source, TakeBackup, Window, encryption::NeededKey, kept::KeptSnapshot,
+    },
     report::Role,
 };
 use flower_server::backup::{
@@ -42,6 +46,14 @@ enum Action {
     Status(AdminTarget),
     /// List the windows and snapshots in an archive. Needs no running node.
     List(StoreArgs),
+    /// Keep the state of all groups at one time beyond the recovery window.
+    Pin(kept::PinArgs),
+    /// End a pin, or let a scheduled snapshot go before its policy does.
+    Release(kept::ReleaseArgs),
+    /// List the snapshots that are kept beyond the recovery window, and their pins.
+    Kept(AdminTarget),
+    /// Delete what has expired from a second store. Needs no running node.
+    Prune(prune::PruneArgs),
     /// Check a file of encryption keys, and show the id of each key.
     Keys(keys::KeysArgs),
 }
@@ -61,10 +73,17 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
         Action::Verify(at) => (at, None, true),
         Action::Status(at) => return show_status(&at, output).await,
         Action::List(store) => return list(&store, output).await,
+        Action::Pin(args) => return kept::pin(args, output).await,
+        Action::Release(args) => return kept::release(args, output).await,
+        Action::Kept(at) => return kept::list(&at, output).await,
+        Action::Prune(args) => return prune::run(&args, output).await,
         Action::Keys(args) => return keys::show_ids(&args, output),
     };
     let name = name.unwrap_or_else(|| uuid::Uuid::now_v7().to_string());
-    let job = complete(&target, &TakeBackup { name, verify }).await?;
+    let (client, at) = target.client()?;
+    let call = TakeBackup { name, verify };
+    let label = if verify { "Verifying" } else { "Uploading" };
+    let job = complete(label, || client.backup(&at, &call)).await?;
     if output == Output::Json {
         return print::json(&job);
     }
@@ -80,23 +99,19 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
     Ok(())
 }
 
-async fn complete(target: &AdminTarget, call: &TakeBackup) -> Result<Job, Failure> {
-    let (client, at) = target.client()?;
-    let mut job = client.backup(&at, call).await?;
-    let bar = progress::bytes(
-        if call.verify {
-            "Verifying"
-        } else {
-            "Uploading"
-        },
-        0,
-    );
+/// Repeats a request until its job has ended.
+async fn complete<F: Future<Output = Result<Job, AdminError>>>(
+    label: &'static str,
+    request: impl Fn() -> F,
+) -> Result<Job, Failure> {
+    let mut job = request().await?;
+    let bar = progress::bytes(label, 0);
     let mut last_response = Instant::now();
     while job.phase == Phase::Running {
         bar.set_length(job.total_bytes.max(1));
         bar.set_position(job.done_bytes);
         tokio::time::sleep(POLL_INTERVAL).await;
-        match client.backup(&at, call).await {
+        match request().await {
             Ok(polled) => (job, last_response) = (polled, Instant::now()),
             Err(AdminError::Refused(_) | AdminError::Unreachable { .. })
                 if last_response.elapsed() < FAILOVER_TIMEOUT => {}
@@ -142,7 +157,7 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
         print::line("Backups are off. Set FLOWER_BACKUP_URL on every node to enable them.");
         return Ok(());
     }
-    let drill = status.last_drill.map(|drill| match drill.error {
+    let drill = status.last_drill.as_ref().map(|drill| match &drill.error {
         Some(why) => format!("failed at {}: {why}", format_time(drill.at_ms)),
         None => format!("passed at {}", format_time(drill.at_ms)),
     });
@@ -162,7 +177,7 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
         ),
         ("Last snapshot", status.last_snapshot.as_ref().map(describe)),
         ("Last drill", drill),
-        ("Error", status.error),
+        ("Error", status.error.clone()),
     ] {
         print::line(format!("{label:<15}{}", value.as_deref().unwrap_or("none")));
     }
@@ -180,6 +195,7 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
         ));
     }
     status.encryption.iter().for_each(keys::show_status);
+    kept::show_status(&status);
     for why in &status.warnings {
         print::line(format!("{:<15}{why}", "Warning"));
     }
@@ -199,6 +215,9 @@ struct Timeline {
     warnings: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     restored_from: Option<Source>,
+    /// The cluster's kept snapshots, in its last entry.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    kept: Vec<KeptSnapshot>,
 }
 
 async fn timelines(store: &StoreArgs) -> anyhow::Result<Vec<Timeline>> {
@@ -221,8 +240,26 @@ async fn timelines(store: &StoreArgs) -> anyhow::Result<Vec<Timeline>> {
                     damage: catalog.damage(),
                     warnings: catalog.ambiguous_times(),
                     restored_from: restored_from.clone(),
+                    kept: Vec::new(),
                 });
             }
+        }
+        let kept = flower_server::backup::kept::list(&root, &cluster).await?;
+        match all.last_mut().filter(|last| last.cluster == cluster) {
+            Some(last) => last.kept = kept,
+            None if kept.is_empty() => {}
+            None => all.push(Timeline {
+                cluster,
+                group: GroupId(0),
+                recovery: 0,
+                windows: Vec::new(),
+                snapshots: Vec::new(),
+                needed_keys: Vec::new(),
+                damage: Vec::new(),
+                warnings: Vec::new(),
+                restored_from: None,
+                kept,
+            }),
         }
     }
     Ok(all)
@@ -258,6 +295,12 @@ async fn list(store: &StoreArgs, output: Output) -> Result<(), Failure> {
         for why in &one.damage {
             print::line(format!("  Damaged      {why}"));
         }
+        if !one.kept.is_empty() {
+            print::line(format!("Cluster {cluster}, all groups"));
+        }
+        one.kept
+            .iter()
+            .for_each(|snapshot| kept::show(snapshot, "  "));
     }
     Ok(())
 }

@@ -16,7 +16,7 @@ use flower_api::{
 };
 use flower_engine::partition::Partition;
 use flower_server::{
-    backup::{catalog, lineage, plan::Plan, rejoin_timeline, store::Folder},
+    backup::{catalog, kept, lineage, plan::Plan, rejoin_timeline, store::Folder},
     consensus::{Detached, Founder},
     env::{Clock, Env, RealClock},
 };
@@ -100,6 +100,9 @@ pub(super) struct RestoreArgs {
     /// Restore the state at this time, such as 2026-03-01T09:30:00Z.
     #[arg(long, value_parser = parse_time, conflicts_with = "revision")]
     time: Option<u64>,
+    /// Restore the kept snapshot with this name: a date such as 2026-03-01, or the name of a pin.
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["time", "revision"])]
+    kept: Option<String>,
     /// Restore up to and including this revision.
     #[arg(long, value_name = "NUMBER")]
     revision: Option<u64>,
@@ -113,6 +116,20 @@ pub(super) struct RestoreArgs {
 }
 
 impl RestoreArgs {
+    /// Turns the name of a kept snapshot into its time.
+    async fn resolve_kept(&mut self) -> Result<()> {
+        if let Some(name) = &self.kept {
+            let (root, source) = (
+                self.store.open()?.patient(),
+                self.source.clone().map(ClusterId),
+            );
+            let new = ClusterId(self.cluster.clone().unwrap_or_default());
+            let source = catalog::find_source(&root, source.as_ref(), &new).await?;
+            self.time = Some(kept::time_of(&root, &source, name).await?);
+        }
+        Ok(())
+    }
+
     fn target(&self) -> Target {
         let revision = self.revision.map(Revision).map(Target::Revision);
         self.time
@@ -139,12 +156,13 @@ struct Outcome {
     cluster: Option<ClusterId>,
 }
 
-pub(super) async fn restore(args: RestoreArgs, output: Output) -> Result<(), Failure> {
+pub(super) async fn restore(mut args: RestoreArgs, output: Output) -> Result<(), Failure> {
+    let failed = |error: anyhow::Error| Failure::here(format!("nothing was restored: {error:#}"));
+    args.resolve_kept().await.map_err(failed)?;
     if let Some(file) = &args.export {
         return export::run(&args, file, output).await;
     }
     let data = args.data.clone().unwrap_or_default();
-    let failed = |error| Failure::here(format!("nothing was restored: {error:#}"));
     let outcome = run(&args, &data).await.map_err(failed)?;
     warn(&outcome.restored);
     if output == Output::Json {

@@ -8,10 +8,12 @@ mod archiver;
 mod audit;
 pub mod catalog;
 mod clock;
+pub mod copy;
 mod download;
 mod encryption;
 mod format;
 mod job;
+pub mod kept;
 mod key_history;
 mod keys;
 mod leader;
@@ -45,7 +47,7 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 
 use crate::{
-    config::BackupSettings,
+    config::{ArchiveOptions, BackupSettings},
     consensus::{Consensus, Rejoined},
     env::{Env, LaneId},
     partition::write::route::Router,
@@ -54,6 +56,7 @@ use catalog::Document;
 pub use encryption::read_keys;
 use format::{HEAD, Head};
 pub(crate) use job::Tracker;
+pub(crate) use kept::files::KeptFiles;
 use leader::Leader;
 use origin::restored_from;
 pub(crate) use partition::Archived;
@@ -77,6 +80,7 @@ impl Backups {
         consensus: &Consensus,
         router: &Router,
         settings: Option<BackupSettings>,
+        options: ArchiveOptions,
     ) -> Arc<Self> {
         let Some(settings) = settings else {
             return Arc::default();
@@ -87,6 +91,7 @@ impl Backups {
             consensus: consensus.clone(),
             router: router.clone(),
             settings,
+            options,
             root: Mutex::default(),
             salts: Mutex::new(env.seeds.child("backup salts").rng()),
             uploaded_bytes: AtomicU64::new(0),
@@ -186,6 +191,7 @@ impl Backups {
     pub async fn flush(&self) {
         if let Some(leader) = self.leader() {
             leader.flush().await;
+            leader.flush_copy().await;
         }
     }
 }
@@ -196,6 +202,7 @@ struct Archive {
     consensus: Consensus,
     router: Router,
     settings: BackupSettings,
+    options: ArchiveOptions,
     root: Mutex<Option<Folder>>,
     salts: Mutex<StdRng>,
     uploaded_bytes: AtomicU64,

@@ -10,6 +10,7 @@ use flower_api::{
     sizing::{self, CachePolicy, Profile, Workload},
 };
 
+mod archive;
 mod backup;
 mod budgets;
 mod cors;
@@ -23,6 +24,7 @@ pub(crate) mod traces;
 mod users;
 mod value;
 
+pub(crate) use archive::ArchiveOptions;
 pub use backup::{BackupSettings, Schedule};
 pub use budgets::{CallLimits, WatchLimits};
 use budgets::{call_limits, watch_limits};
@@ -205,6 +207,7 @@ impl Config {
         WriteOptions::read(&mut read);
         AppOptions::read(&mut read);
         files::read(&mut read);
+        archive::read(&mut read);
         options::read_storage_format(&mut read);
         options::read_storage_checksums(&mut read);
         read.finish(config)

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use flower_server::config::ServeSettings;
+use flower_server::config::{Options, ServeSettings};
 use flower_server::env::{
     ByteStream, Clock, Env, External, Fut, LaneId, Listener, Mono, Net, NoProbe, SeedTree, Tasks,
 };
@@ -39,6 +39,7 @@ struct Settings {
     refusing: Mutex<std::collections::BTreeSet<String>>,
     resets: AtomicU64,
     serve: Mutex<ServeSettings>,
+    options: Mutex<Options>,
     external: OnceLock<Arc<dyn External>>,
 }
 
@@ -62,6 +63,13 @@ impl Controls {
     /// The settings that the host's next process starts from.
     pub(crate) fn serve(&self) -> std::sync::MutexGuard<'_, ServeSettings> {
         self.0.serve.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+    /// The options that it starts with.
+    pub(crate) fn options(&self) -> std::sync::MutexGuard<'_, Options> {
+        self.0
+            .options
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
     /// Sets what the host's actions reach, before its first process starts.
     #[cfg(test)]

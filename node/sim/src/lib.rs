@@ -26,6 +26,8 @@ pub mod faults;
 mod features;
 pub mod figures;
 pub mod http;
+#[cfg(test)]
+mod kept;
 pub mod kube;
 pub mod kubelet;
 pub mod lanes;

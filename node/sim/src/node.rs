@@ -214,8 +214,9 @@ impl Program {
 
     async fn serve(&self, env: &Env) -> Result<(), Fatal> {
         let tasks = env.tasks.clone();
+        let options = self.controls.options().clone();
         let running = tokio::select! {
-            running = Running::start(self.parts(env)?) => running?,
+            running = Running::start_with(self.parts(env)?, options) => running?,
             fatal = tasks.fatal() => return Err(fatal),
         };
         let (stop, mut stop_requests) = mpsc::unbounded_channel();

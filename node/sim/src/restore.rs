@@ -149,6 +149,7 @@ pub(crate) fn restore(world: &mut World, target: Target) -> Result<Restored, Str
                 store,
                 source: None,
                 target,
+                kept_snapshot: None,
                 groups: 1,
             };
             loop {

@@ -187,6 +187,26 @@ impl StateView {
         })
     }
 
+    /// The state in a file that is not installed, and so has no metadata of its own.
+    pub(crate) fn uninstalled(
+        stored: Stored,
+        standing: Standing,
+        membership: Option<(LogPosition, Bytes)>,
+    ) -> Self {
+        Self {
+            sizes: Arc::new(Sizes::unmeasured()),
+            stored: Arc::new(stored),
+            buffered: Layers::default(),
+            filter: Filter::default(),
+            seq: seq_of(standing.applied),
+            totals: standing.totals.into(),
+            standing,
+            membership,
+            cache: Arc::new(ValueCache::new(1 << 16)),
+            ticket: Arc::new(Registry::default()).enter(),
+        }
+    }
+
     /// The state after further entries, whose writes are not committed yet.
     pub(crate) fn with_patches(
         &self,

@@ -438,6 +438,7 @@ fn an_empty_node_restores_and_grows_and_prunes_only_its_own_archive() {
         store: fixture.store(),
         source: None,
         target: Target::TimeMs(1),
+        kept_snapshot: None,
         groups: 1,
     };
     let (client, at) = (nodes[0].admin_client(), nodes[0].admin());

@@ -41,6 +41,9 @@ pub struct Controls {
     pub stall_part: AtomicBool,
     /// Uploads need a checksum, as in a bucket with a default retention.
     pub object_lock: AtomicBool,
+    /// Requests to delete, which are refused while `forbid_deletes` is set.
+    pub deletes: AtomicU64,
+    pub forbid_deletes: AtomicBool,
     pub last_path: Mutex<String>,
 }
 
@@ -61,6 +64,17 @@ impl Controls {
                 .is_ok()
         {
             return Some((503, "Slow Down"));
+        }
+        if request.method() == "DELETE"
+            || request
+                .uri()
+                .query()
+                .is_some_and(|q| q.starts_with("delete"))
+        {
+            self.deletes.fetch_add(1, SeqCst);
+            if self.forbid_deletes.load(SeqCst) {
+                return Some((403, "Access Denied"));
+            }
         }
         let mut headers = request.headers().keys().map(|name| name.as_str());
         let checked = headers.any(|h| h == "content-md5" || h.starts_with("x-amz-checksum-"));

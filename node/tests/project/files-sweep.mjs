@@ -1,7 +1,7 @@
 // The sweep of the file store, with restores, forks and imports.
 
 import assert from "node:assert/strict";
-import { cpSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -93,6 +93,33 @@ await test("the sweep", { concurrency: true }, async (t) => {
     assert.equal(await read(acme, recent), "recent");
     await sweptTo(1);
     assert.equal(await read(acme, recent), "recent");
+  }));
+
+  cases.push(t.test("spares the files of a kept snapshot, and deletes none while its list is unreadable", async (t) => {
+    const store = await sweptStore(t);
+    const dev = await startWithBackups(t, APP, { env: { ...store.env, FLOWER_BACKUP_RETENTION_MS: "1000" } });
+    await dev.flower("partition create acme");
+    const acme = dev.client.partition("acme");
+    const pinned = await acme.upload("blobs", "pinned");
+    const { snapshot } = await dev.json("backup pin audit --for 1y");
+    assert.equal((await dev.json("backup kept"))[0].files, 1);
+    await app(acme).remove("blobs", pinned);
+
+    const root = new URL(dev.archive).pathname;
+    const list = join(root, readdirSync(root, { recursive: true }).find((path) => path.endsWith("files/000000.json")));
+    const intact = readFileSync(list);
+    writeFileSync(list, intact.subarray(1));
+    await app(acme).remove("blobs", await acme.upload("blobs", "later"));
+    await assert.rejects(dev.flower("files sweep"), /nothing is deleted.*kept snapshot 'audit'/s);
+    writeFileSync(list, intact);
+
+    await eventually(async () => {
+      await dev.flower("backup create");
+      await sleep(500);
+      assert.equal(store.objects().length, 1);
+    });
+    await dev.restore("acme", new Date(snapshot.atMs).toISOString());
+    assert.equal(await read(acme, pinned), "pinned");
   }));
 
   cases.push(t.test("of a restored cluster never deletes its source's files, and outlives them", async (t) => {

@@ -79,6 +79,9 @@ pub enum Command {
         /// The FlowerBackup's name [default: generated].
         #[arg(long, conflicts_with = "args")]
         name: Option<String>,
+        /// Pin it beyond the recovery window, for a period such as 90d or 7y.
+        #[arg(long, value_name = "PERIOD", conflicts_with = "args")]
+        keep_for: Option<String>,
         #[command(flatten)]
         wait: Wait,
         /// A subcommand of `flower backup` to run instead, such as `verify`.

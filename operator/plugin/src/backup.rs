@@ -6,7 +6,12 @@ use serde_json::json;
 use crate::{cluster::Cluster, kubectl::text, status, wait::Wait};
 
 /// Backs up every group.
-pub async fn run(cluster: &Cluster, name: Option<String>, wait: Wait) -> Result<String> {
+pub async fn run(
+    cluster: &Cluster,
+    name: Option<String>,
+    keep_for: Option<String>,
+    wait: Wait,
+) -> Result<String> {
     cluster.ensure_not(&["hibernated"])?;
     ensure!(
         cluster.object["spec"]["backup"].is_object(),
@@ -17,12 +22,15 @@ pub async fn run(cluster: &Cluster, name: Option<String>, wait: Wait) -> Result<
         Some(name) => json!({ "name": name }),
         None => json!({ "generateName": format!("{}-", cluster.name) }),
     };
-    let manifest = json!({
+    let mut manifest = json!({
         "apiVersion": "flowerdb.dev/v1alpha1",
         "kind": "FlowerBackup",
         "metadata": metadata,
         "spec": { "clusterName": cluster.name },
     });
+    if let Some(period) = keep_for {
+        manifest["spec"]["keepFor"] = json!(period);
+    }
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(&file, manifest.to_string())?;
     let flag = format!("--filename={}", file.path().display());

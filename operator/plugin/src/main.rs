@@ -101,9 +101,10 @@ async fn run(
         Command::Backup {
             cluster,
             name,
+            keep_for,
             wait,
             args,
-        } if args.is_empty() => backup::run(&find(&cluster).await?, name, wait).await?,
+        } if args.is_empty() => backup::run(&find(&cluster).await?, name, keep_for, wait).await?,
         Command::Backup { cluster, args, .. } => return delegate("backup", &cluster, &args).await,
         Command::Console(args) => {
             let cluster = Cluster::find(&kubectl, &args.cluster).await?;

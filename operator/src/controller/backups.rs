@@ -1,6 +1,8 @@
 //! The controller for FlowerBackups. It asks each group's leader for a snapshot named after the
 //! object's uid, so repeating the request is safe across failovers and operator restarts.
 
+mod pin;
+
 use std::sync::Arc;
 
 use flower_api::backup::{Job, Phase, TakeBackup};
@@ -68,6 +70,11 @@ fn ended(phase: BackupPhase) -> bool {
 fn finished(backup: &FlowerBackup) -> bool {
     backup.status.as_ref().is_some_and(|one| match one.phase {
         BackupPhase::Failed => !one.conditions.is_empty(),
+        BackupPhase::Completed if pin::is_wanted(&backup.spec, one) => false,
+        // An edit of `keepFor` that changes nothing is acknowledged too.
+        BackupPhase::Completed if one.pin.is_some() => {
+            one.observed_generation == backup.metadata.generation.or(Some(0))
+        }
         phase => ended(phase),
     })
 }
@@ -90,6 +97,9 @@ pub async fn reconcile(backup: Arc<FlowerBackup>, ctx: Arc<Ctx>) -> Result<Actio
         return Ok(Action::await_change());
     }
     let mut status = backup.status.clone().unwrap_or_default();
+    if status.phase == BackupPhase::Completed && pin::is_wanted(&backup.spec, &status) {
+        pin::begin(&mut status);
+    }
     if !ended(status.phase) {
         status.message = advance(&ctx, &backup, &mut status).await?;
         let now = format!("{:.3}", (ctx.now)());
@@ -163,8 +173,12 @@ async fn advance(
         };
         return Ok(Some(format!("FlowerCluster {name} {why}")));
     }
+    let groups = groups::observe(ctx, &cluster, &known).await?;
+    if status.pin.is_some() {
+        return Ok(pin::advance(ctx, backup, status, &groups[0]).await);
+    }
     let mut message = None;
-    for group in groups::observe(ctx, &cluster, &known).await? {
+    for group in &groups {
         if status
             .groups
             .iter()
@@ -172,10 +186,10 @@ async fn advance(
         {
             continue;
         }
-        let note = match request(ctx, &group, backup.uid().unwrap_or_default()).await {
+        let note = match request(ctx, group, backup.uid().unwrap_or_default()).await {
             Ok(job) => {
                 status.cluster_id.clone_from(&known.cluster_id);
-                record(status, &group, job)
+                record(status, group, job)
             }
             Err(why) => Some(why),
         };
@@ -187,6 +201,10 @@ async fn advance(
     }
     if message.is_none() {
         status.phase = BackupPhase::Completed;
+        if pin::is_wanted(&backup.spec, status) {
+            pin::begin(status);
+            return Ok(pin::advance(ctx, backup, status, &groups[0]).await);
+        }
     }
     Ok(message)
 }

@@ -189,6 +189,12 @@ pub(super) fn postponed_encryption(groups: &[Group]) -> Option<Hold> {
     postponed_unless(groups, variable, "backup.encryption", supported)
 }
 
+/// Like [`postponed`], for the other fields of `spec.backup` that came with encryption.
+pub(super) fn postponed_addition(groups: &[Group], variable: &str, field: &str) -> Option<Hold> {
+    let is_new = |report: &Report| report.backup.as_ref().is_some_and(|one| one.can_encrypt);
+    postponed_unless(groups, variable, field, support(groups, is_new))
+}
+
 fn postponed_unless(
     groups: &[Group],
     variable: &str,

@@ -153,6 +153,11 @@ fn named(groups: &[Group]) -> Vec<Reference<'_>> {
             true,
         ),
         (
+            "backup.copy",
+            cluster.backup.as_ref().and_then(|one| one.copy.as_ref()),
+            true,
+        ),
+        (
             "restore",
             cluster
                 .restore

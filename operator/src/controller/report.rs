@@ -16,13 +16,15 @@ use crate::{
 };
 
 /// Reasons that cause a warning event when a condition first has them.
-const RISKS: [Reason; 13] = [
+const RISKS: [Reason; 15] = [
     Reason::VariableMissing,
     Reason::StorageFull,
     Reason::VotersColocated,
     Reason::ArchivingFailed,
     Reason::BackupKeyMissing,
     Reason::DrillFailed,
+    Reason::KeepFailed,
+    Reason::CopyFailed,
     Reason::SecretMissing,
     Reason::ClaimMissing,
     Reason::StorageClassMissing,

@@ -26,6 +26,7 @@ pub(super) async fn poll(
         store: spec.location.store,
         source: spec.source,
         target: spec.target,
+        kept_snapshot: spec.kept_snapshot,
         groups: stage.observed.status.restored_groups.unsigned_abs(),
     };
     admin.restore(at, &call).await.map(outcome)
@@ -46,6 +47,7 @@ pub(super) async fn poll_rejoin(
         store: backup.location.store.clone(),
         source: None,
         target: Target::Latest,
+        kept_snapshot: None,
         groups: stage.cluster.groups,
     };
     admin.rejoin(at, &call).await.map(outcome)

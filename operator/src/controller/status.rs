@@ -6,6 +6,7 @@ mod advice;
 pub(super) mod backup;
 pub mod footprint;
 pub mod health;
+mod kept;
 mod keys;
 mod merge;
 pub(super) mod outlook;
@@ -137,6 +138,7 @@ pub(super) fn compute_all(
         conditions::set(&mut status.conditions, one, cluster.generation, inputs.now);
     }
     backup::update(&mut status, all);
+    kept::update(&mut status, all);
     if inputs.observed.app == AppView::Unmanaged {
         conditions::unset(&mut status.conditions, Type::AppDeployed);
     }

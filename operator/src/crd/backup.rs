@@ -7,6 +7,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::kept::{BackupCopy, CopyStatus, Keep, KeptSnapshots, PinStatus};
 use super::{
     encryption::{Encryption, KeyStatus, PreviousStore},
     pod::{OBJECT_NAME_MESSAGE, OBJECT_NAME_RULE},
@@ -73,6 +74,12 @@ pub struct Backup {
     #[serde(default = "Backup::default_retention")]
     #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
     pub retention: String,
+    /// Daily, monthly and yearly snapshots that outlast `retention`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep: Option<Keep>,
+    /// A second store that receives a copy of the archive. Flower never deletes there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<BackupCopy>,
     /// Time between log uploads, from 1s to 1m.
     #[serde(default = "Backup::default_archive_interval")]
     #[schemars(length(max = 16), regex(pattern = "^([0-9]+[hms])+$"))]
@@ -114,6 +121,11 @@ pub struct Restore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub time: Option<String>,
+    /// Restores the kept snapshot with this name: a date such as 2026-03-01, or the name of a
+    /// FlowerBackup with `keepFor`. It replaces `time` and `revision`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub kept_snapshot: Option<String>,
     /// Restores the last state at or before this revision. Requires a single group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<i64>", range(min = 0))]
@@ -199,6 +211,12 @@ pub struct ArchiveStatus {
     /// Its encryption keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<KeyStatus>,
+    /// In group 0, the kept snapshots of all groups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kept: Option<KeptSnapshots>,
+    /// The copy in the second store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub copy: Option<CopyStatus>,
     /// Why archiving is failing.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
@@ -229,6 +247,12 @@ pub struct FlowerBackupSpec {
     #[schemars(length(max = 40), regex(pattern = "^[a-z]([-a-z0-9]*[a-z0-9])?$"))]
     #[x_kube(validation = Rule::new("self == oldSelf").message("clusterName cannot change; create another FlowerBackup"))]
     pub cluster_name: String,
+    /// Pins the state of all groups under this object's name, for a period such as 90d or 7y from
+    /// the time of the backup. It can be added or raised later. Lowering or removing it, or deleting
+    /// the object, does not end the pin.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 16), regex(pattern = "^[1-9][0-9]*[smhdy]$"))]
+    pub keep_for: Option<String>,
 }
 
 /// The phase of a FlowerBackup.
@@ -271,6 +295,9 @@ pub struct FlowerBackupStatus {
     /// When the backup completed or failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<String>,
+    /// The state that `keepFor` pins.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pin: Option<PinStatus>,
     /// The finished snapshots.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<GroupSnapshot>,

@@ -24,7 +24,8 @@ pub struct FlowerClusterStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// Ready, Accepted, Available, Progressing, Degraded, QuorumAtRisk, StorageAtRisk,
-    /// StaleSpec, AppDeployed, Archiving, BackupVerified, ReferencesResolved, CertificateValid,
+    /// StaleSpec, AppDeployed, Archiving, BackupVerified, SnapshotsKept, BackupCopied,
+    /// ReferencesResolved, CertificateValid,
     /// VolumesExpandable, MemoryAtRisk, BackupsSuspended, DeletionProtected, RouteAccepted,
     /// SidecarsHealthy, Reconciling, Stalled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

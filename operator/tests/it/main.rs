@@ -21,6 +21,7 @@ mod golden;
 mod groups;
 mod hibernation;
 mod image_rollout;
+mod kept;
 mod kstatus;
 mod maintenance;
 mod membership;

@@ -63,6 +63,7 @@ impl Leader {
         let attempt = self.archive.consensus.begin_archive_attempt();
         let result = self.run_round(cursor, force, &attempt).await;
         attempt.finish(result.is_ok());
+        self.copier.wake.notify_one();
         self.state.lock().keys.record(&result);
         result
     }
@@ -166,10 +167,12 @@ impl Leader {
             };
             let (folder, name) = (timeline.child(LOG), range.segment());
             let chunk = self.seal(&folder, &name, chunk, &mut Vec::new()).await?;
+            let bytes = chunk.len() as u64;
             let uploaded = archive.upload(&folder, &name, chunk).await;
             if !is_injected(FeatureBug::UploadErrorIgnored) {
                 uploaded?;
             }
+            self.copier.uploaded(range, bytes);
             cursor.uploaded = Some(range.1);
             attempt.advance();
         }

@@ -182,6 +182,31 @@ impl ClockRecord {
             .retain(|period| period.end.is_none_or(|end| end.index >= index));
     }
 
+    /// This record, with the periods of an `earlier` one that it has forgotten. Those had ended by
+    /// the `oldest` snapshot.
+    pub fn with_expired(&self, earlier: &Self, oldest: &Point) -> Self {
+        let is_known = |old: &&Period| {
+            self.periods.iter().any(|own| {
+                let ends = own.end.zip(old.end);
+                own.from_ms <= old.from_ms && ends.is_none_or(|(own, old)| own.index >= old.index)
+            })
+        };
+        let forgotten = earlier.periods.iter().filter(|old| !is_known(old));
+        let ended = forgotten.map(|old| Period {
+            end: old.end.or(Some(Reading::of(oldest))),
+            ..old.clone()
+        });
+        let mut periods = Vec::from_iter(ended.chain(self.periods.iter().cloned()));
+        while periods.len() > MAX_ITEMS {
+            let first = periods.remove(0);
+            periods[0].from_ms = periods[0].from_ms.min(first.from_ms);
+        }
+        Self {
+            periods,
+            readings: self.readings.clone(),
+        }
+    }
+
     pub fn has_periods(&self) -> bool {
         !self.periods.is_empty()
     }

@@ -123,7 +123,7 @@ impl Leader {
         self.archive.env.run_on(LaneId::Archive, seal).await?
     }
 
-    /// Keeps track of the keys that earlier timelines and removed groups need.
+    /// Keeps track of the keys that earlier timelines, removed groups and kept snapshots need.
     pub(super) async fn keep_surveying_keys(&self) {
         let (env, settings) = (&self.archive.env, &self.archive.settings);
         let mut surveyed = None;
@@ -164,6 +164,9 @@ impl Leader {
             }
         }
         let mut keys = Vec::new();
+        if archive.consensus.me().group.0 == 0 {
+            keys = super::kept::needed_keys(&archive.root().await?, &archive.cluster()?).await?;
+        }
         for (group, end) in groups {
             for recovery in catalog::timelines(&group).await? {
                 if recovery < end {

@@ -9,6 +9,7 @@ use flower_api::{
 };
 use flower_engine::key::meta;
 use flower_store::StateView;
+use futures::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -18,8 +19,10 @@ use super::{
     archiver::Cursor,
     catalog::Catalog,
     clock::{Setback, TOLERANCE_MS},
+    copy::Copier,
     format::{Manifest, Point},
     job::Tracker,
+    kept::keeper::Keeper,
     keys::Keys,
     schedules::Timetable,
 };
@@ -47,6 +50,8 @@ pub(super) struct Leader {
     /// Wakes the maintenance loop.
     pub wake: Notify,
     pub timetable_changed: Notify,
+    pub keeper: Keeper,
+    pub copier: Copier,
     /// Cancelled when the node begins to stop.
     stopping: CancellationToken,
 }
@@ -87,6 +92,8 @@ impl Leader {
             listing: tokio::sync::Mutex::default(),
             wake: Notify::new(),
             timetable_changed: Notify::new(),
+            keeper: Keeper::default(),
+            copier: Copier::default(),
             stopping: CancellationToken::new(),
         }
     }
@@ -102,6 +109,8 @@ impl Leader {
             self.keep_probing(),
             self.keep_surveying_keys(),
             self.keep_storing_timetable(),
+            self.keep_snapshots().boxed(),
+            self.keep_copying().boxed(),
             self.keep_watching_clock()
         );
     }
@@ -171,6 +180,9 @@ impl Leader {
             encryption: state.encryption(),
             schedules: state.timetable.as_ref().and_then(Timetable::stored_change),
             unarchived_ms: Some(unarchived_ms),
+            kept: self.keeper.status(),
+            copy: (self.archive.options.copy.as_ref())
+                .map(|_| self.copier.status(&catalog.head, self.now_ms())),
             error: errors.into_iter().flatten().next().cloned(),
             ..BackupStatus::default()
         }

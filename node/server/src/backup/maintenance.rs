@@ -155,7 +155,7 @@ impl Leader {
     }
 
     /// Compresses each part while the one before it is uploaded.
-    async fn upload_parts(
+    pub(super) async fn upload_parts(
         &self,
         reader: ImageReader,
         parts: &Folder,

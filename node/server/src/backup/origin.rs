@@ -44,7 +44,7 @@ impl Origin {
         Ok(Document::read(group, ORIGIN).await?.found())
     }
 
-    fn has_same_owner(&self, other: &Self) -> bool {
+    pub fn has_same_owner(&self, other: &Self) -> bool {
         self.history == other.history && self.restored_from == other.restored_from
     }
 }
@@ -105,7 +105,8 @@ impl Leader {
             Refusal::Replaced
         );
         if let Some(end) = end {
-            self.check_continuity(end).await?;
+            let timeline = self.archive.timeline().await?;
+            self.check_continuity(&timeline, end).await?;
         }
         match &stored {
             Some(stored) if stored.encrypted == self.encrypts() => return Ok(()),
@@ -223,8 +224,8 @@ impl Leader {
     }
 
     /// A divergence can be seen only until the log is purged, so it is recorded in the archive.
-    async fn check_continuity(&self, end: &Point) -> Result<()> {
-        let (timeline, now) = (self.archive.timeline().await?, self.applied(0).await?.0);
+    pub(super) async fn check_continuity(&self, timeline: &Folder, end: &Point) -> Result<()> {
+        let now = self.applied(0).await?.0;
         let continues = if end.index > now.index || end.term > now.term {
             false
         } else if end.index == now.index {
@@ -232,7 +233,7 @@ impl Leader {
         } else if let Some(record) = self.logged(end.index).await? {
             could_end_at(&record, end)
         } else {
-            let diverged = Document::<Point>::read(&timeline, DIVERGED).await?.found();
+            let diverged = Document::<Point>::read(timeline, DIVERGED).await?.found();
             ensure!(diverged.as_ref() != Some(end), Refusal::Diverged);
             true
         };
@@ -240,7 +241,7 @@ impl Leader {
             // A leader that has been deposed would see the same.
             self.current().await?;
             let encoded = format::encode(end)?;
-            self.archive.upload(&timeline, DIVERGED, encoded).await?;
+            self.archive.upload(timeline, DIVERGED, encoded).await?;
         }
         ensure!(continues, Refusal::Diverged);
         Ok(())

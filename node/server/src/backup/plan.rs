@@ -10,12 +10,13 @@ use super::{
     catalog::{self, Catalog, Document, format_time, format_window},
     clock::{ClockRecord, STORE_TOLERANCE_MS, TOLERANCE_MS},
     format::{HEAD, Head, LOG, Manifest, Pair, Point},
+    kept::index::KeptFolder,
     store::Folder,
 };
 use crate::env::{Clock, Mono};
 
 /// Most segments start within this many entries of a snapshot that they span.
-const LOOK_BACK: u64 = 4_096;
+pub(super) const LOOK_BACK: u64 = 4_096;
 const HEAD_POLL: Duration = Duration::from_secs(1);
 const MAX_HEAD_WAIT: Duration = Duration::from_secs(120);
 
@@ -43,9 +44,92 @@ pub struct Plan {
     pub active: bool,
 }
 
+/// Why no timeline has a target.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Unreachable(String);
+
 impl Plan {
-    /// Finds `target` in the newest timeline that has it.
+    /// Finds `target` in a kept snapshot of exactly that time, or else in the newest timeline that
+    /// has it.
     pub async fn new(
+        root: &Folder,
+        source: ClusterId,
+        group: GroupId,
+        target: Target,
+        clock: &dyn Clock,
+    ) -> Result<Self> {
+        let Target::TimeMs(at_ms) = target else {
+            return Self::in_window(root, source, group, target, clock).await;
+        };
+        let kept = KeptFolder::of(root, &source);
+        let (ids, mut notes) = (kept.ids().await?, Vec::new());
+        for id in ids.iter().rev().filter(|id| id.0 == at_ms) {
+            let groups = match kept.record(*id).await? {
+                Document::Found(record, _) => record.groups,
+                Document::Missing(why) | Document::Corrupt(why) => {
+                    notes.push(why);
+                    continue;
+                }
+            };
+            let (number, count) = (group.0 as usize, groups.len());
+            if let Some(own) = groups.into_iter().nth(number) {
+                let folder = catalog::group_folder(root, &source, group);
+                let parts = kept.group(*id, number);
+                return Self::of_kept(source, &folder, parts, own.snapshot, clock).await;
+            }
+            notes.push(format!(
+                "the kept snapshot of that time has {count} group(s)"
+            ));
+        }
+        let earlier = ids.iter().rfind(|id| id.0 < at_ms);
+        let nearest = earlier
+            .into_iter()
+            .chain(ids.iter().find(|id| id.0 > at_ms));
+        let nearest = Vec::from_iter(nearest.map(|id| format_time(id.0)));
+        if !nearest.is_empty() {
+            notes.push(format!(
+                "the nearest kept snapshots are at {}",
+                nearest.join(" and ")
+            ));
+        }
+        match Self::in_window(root, source, group, target, clock).await {
+            Err(error) if error.is::<Unreachable>() && !notes.is_empty() => {
+                bail!("{error}; {}", notes.join("; "))
+            }
+            result => result,
+        }
+    }
+
+    /// The plan for one group of a kept snapshot, which has its parts below `kept`.
+    async fn of_kept(
+        source: ClusterId,
+        group: &Folder,
+        kept: Folder,
+        manifest: Manifest,
+        clock: &dyn Clock,
+    ) -> Result<Self> {
+        let last_timeline = catalog::timelines(group).await?.pop().unwrap_or(0);
+        let newest = Catalog::read(&catalog::timeline_folder(group, last_timeline)).await?;
+        Ok(Self {
+            source,
+            timeline: kept.encrypted_from((!manifest.keys.is_empty()).then_some(0)),
+            older: Vec::new(),
+            segments: Vec::new(),
+            target: Target::TimeMs(manifest.point.at_ms),
+            end: manifest.point.clone(),
+            expected_end: manifest.point.index,
+            manifest,
+            clock: ClockRecord::default(),
+            partition: None,
+            warnings: Vec::new(),
+            last_timeline,
+            active: newest.is_active(clock.wall_ms()),
+        })
+    }
+
+    /// Finds `target` in the newest timeline that has it.
+    pub(super) async fn in_window(
         root: &Folder,
         source: ClusterId,
         group: GroupId,
@@ -102,7 +186,8 @@ impl Plan {
                 break;
             }
         }
-        bail!(unreachable(&source, group, target, damage.pop(), windows))
+        let why = unreachable(&source, group, target, damage.pop(), windows);
+        bail!(Unreachable(why))
     }
 
     async fn find_segments(&mut self) -> Result<()> {
@@ -188,7 +273,7 @@ async fn wait_for_head(timeline: &Folder, at_ms: u64, clock: &dyn Clock) -> Resu
     Ok(())
 }
 
-/// Why no timeline has the target.
+/// The message of an [`Unreachable`].
 fn unreachable(
     source: &ClusterId,
     group: GroupId,

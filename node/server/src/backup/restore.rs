@@ -13,7 +13,7 @@ use flower_engine::partition::catalog::{CONFIG, Config};
 use flower_store::Verified;
 use tokio::sync::OwnedMutexGuard;
 
-use super::{Backups, catalog, download::Guarded, job::Tracker, plan::Plan, store::Folder};
+use super::{Backups, catalog, download::Guarded, job::Tracker, kept, plan::Plan, store::Folder};
 use crate::{
     consensus::{Consensus, Detached, Founder},
     env::{Env, LaneId},
@@ -153,14 +153,16 @@ async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> {
             call.source.as_ref().is_none_or(|source| source == cluster),
             "a group can rejoin only the cluster that it is restored from"
         );
-        return Plan::new(&root, cluster.clone(), *group, call.target, &*env.clock).await;
+        let target = kept::resolve(&root, cluster, call).await?;
+        return Plan::new(&root, cluster.clone(), *group, target, &*env.clock).await;
     }
     let source = catalog::find_source(&root, call.source.as_ref(), cluster).await?;
     ensure!(
         call.groups <= 1 || !matches!(call.target, Target::Revision(_)),
         "each group has its own revisions; restore a cluster of several groups to a time"
     );
-    let plan = |group| Plan::new(&root, source.clone(), group, call.target, &*env.clock);
+    let target = kept::resolve(&root, &source, call).await?;
+    let plan = |group| Plan::new(&root, source.clone(), group, target, &*env.clock);
     // Group 0 is restored first and keeps its target, so that must suit all the others too.
     if call.bootstrap.group == GroupId(0) {
         for group in (1..call.groups).rev().map(GroupId) {

@@ -230,6 +230,13 @@ impl Folder {
             .collect())
     }
 
+    /// The names of the objects directly in this folder.
+    pub(super) async fn objects(&self) -> Result<Vec<String>> {
+        let objects = self.send(|| self.list_level()).await?.objects;
+        let names = objects.iter().filter_map(|one| one.location.filename());
+        Ok(names.map(Into::into).collect())
+    }
+
     async fn list_level(&self) -> Result<ListResult> {
         let listed = self.client.store.list_with_delimiter(Some(&self.prefix));
         listed.await.map_err(self.failed("list", &self.prefix))

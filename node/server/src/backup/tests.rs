@@ -208,6 +208,49 @@ fn times_are_ambiguous_until_a_slow_clock_is_corrected() {
 }
 
 #[test]
+fn a_copy_remembers_ambiguous_times_that_the_first_store_has_expired() {
+    let (t, slow) = (10 * HOUR, 8 * HOUR);
+    let points = [
+        (1, t, HOUR, t),
+        (1, slow, slow, t + 10_000),
+        (1, t + 20_000, slow, t + 20_000),
+    ];
+    let mut first = record(&points);
+    let oldest = point(40_000);
+    assert_eq!(first.with_expired(&record(&points[..2]), &oldest), first);
+    first.expire(oldest.index);
+    assert!(first.refusal(t).is_none());
+    for known in [2, 3] {
+        let copy = first.with_expired(&record(&points[..known]), &oldest);
+        assert!(copy.refusal(t).is_some() && copy.refusal(oldest.at_ms).is_none());
+        assert_eq!(first.with_expired(&copy, &point(50_000)), copy);
+    }
+}
+
+#[test]
+fn stores_overlap_if_one_prefix_contains_the_other() {
+    let store = |url: &str, endpoint: Option<&str>| Store {
+        url: url.into(),
+        endpoint: endpoint.map(Into::into),
+        workload_identity: true,
+        ..Store::default()
+    };
+    for (first, second, endpoint, expected) in [
+        ("s3://b/shop", "s3://b/shop/", None, true),
+        ("s3://b/shop", "s3://b/shop/copy", None, true),
+        ("s3://b/shop", "s3://b", None, true),
+        ("s3://b/shop", "s3://b/shop-copy", None, false),
+        ("s3://b/shop", "s3://c/shop", None, false),
+        ("s3://b/shop", "gs://b/shop", None, false),
+        ("s3://b/shop", "s3://b/shop", Some("http://west"), false),
+        ("file:///a", "file:///a/b", Some("http://west"), true),
+    ] {
+        let (a, b) = (store(first, None), store(second, endpoint));
+        assert_eq!([a.overlaps(&b), b.overlaps(&a)], [expected; 2], "{second}");
+    }
+}
+
+#[test]
 fn segments_may_overlap_but_not_skip() {
     let all = [(7, 12), (1, 4), (3, 8), (5, 6), (13, 13), (15, 20)];
     let picked = chain(all.map(|(first, last)| (Pair(first, last), 0)).into(), 4);

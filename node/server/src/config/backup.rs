@@ -77,15 +77,19 @@ impl FromStr for Schedule {
     }
 }
 
-pub(super) fn read(read: &mut Reader<'_>) -> Option<BackupSettings> {
-    let store = Store {
+pub(super) fn store(read: &mut Reader<'_>) -> Store {
+    Store {
         url: read.text("backup-url").unwrap_or_default(),
         endpoint: read.text("backup-endpoint"),
         region: read.text("backup-region"),
         credentials_dir: read.text("backup-credentials-dir"),
         workload_identity: read.one_of("backup-workload-identity", &["false", "true"]) == "true",
         keys_file: read.text("backup-keys-file"),
-    };
+    }
+}
+
+pub(super) fn read(read: &mut Reader<'_>) -> Option<BackupSettings> {
+    let store = store(read);
     let snapshots = schedule(read, "backup-schedule", "FLOWER_BACKUP_SCHEDULE");
     let drills = schedule(
         read,

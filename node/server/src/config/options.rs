@@ -9,7 +9,9 @@ use flower_api::{
 };
 use reqwest::Url;
 
-use super::{FileSettings, Given, files, traces::TraceOptions, value::Reader};
+use super::{
+    ArchiveOptions, FileSettings, Given, archive, files, traces::TraceOptions, value::Reader,
+};
 
 /// The options of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -20,6 +22,7 @@ pub struct Options {
     /// Those of actions and traces.
     pub app: AppOptions,
     pub(crate) files: Option<FileSettings>,
+    pub(crate) archive: ArchiveOptions,
 }
 
 impl Options {
@@ -29,6 +32,7 @@ impl Options {
             write: WriteOptions::of(given),
             app: AppOptions::read(&mut Reader::new(given)),
             files: files::read(&mut Reader::new(given)),
+            archive: archive::read(&mut Reader::new(given)),
         }
     }
 

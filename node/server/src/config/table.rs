@@ -170,6 +170,55 @@ pub const SETTINGS: &[Setting] = &[
         "How often new log entries are archived",
     ),
     setting(
+        "backup-keep-daily",
+        "NUMBER",
+        "0",
+        "Days for which the state at midnight UTC is kept, beyond the retention",
+    ),
+    setting(
+        "backup-keep-monthly",
+        "NUMBER",
+        "0",
+        "Months whose first daily state is kept",
+    ),
+    setting(
+        "backup-keep-yearly",
+        "NUMBER",
+        "0",
+        "Years whose first daily state is kept",
+    ),
+    setting(
+        "backup-copy-url",
+        "URL",
+        "",
+        "A second store that receives a copy of the archive. Nodes never delete there",
+    ),
+    setting(
+        "backup-copy-endpoint",
+        "URL",
+        "",
+        "Endpoint of the second store, if it is not the provider's public one",
+    ),
+    setting(
+        "backup-copy-region",
+        "NAME",
+        "",
+        "S3 region of the second store; defaults to us-east-1",
+    ),
+    setting(
+        "backup-copy-credentials-dir",
+        "DIR",
+        "",
+        "Directory with one file per credential for the second store",
+    ),
+    setting(
+        "backup-copy-workload-identity",
+        "false|true",
+        "false",
+        "Allow credentials for the second store from the environment and the cloud's metadata \
+         service",
+    ),
+    setting(
         "files-url",
         "URL",
         "",

@@ -7,7 +7,10 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use flower_engine::{
     Space, View,
-    admin::files::sweep::{Mark, Sweep, Verdict, created_ms},
+    admin::files::{
+        Unused,
+        sweep::{Mark, Sweep, Verdict, created_ms},
+    },
     key::meta,
     partition::{Command, Partition},
     sequencer,
@@ -20,7 +23,7 @@ use super::{
     maintenance::{CONCURRENCY, Failure, Result, Run},
     store::Store,
 };
-use crate::cluster::files::Place;
+use crate::{backup::KeptFiles, cluster::files::Place};
 
 /// Objects in one mark, and in one question to a group.
 const BATCH: usize = 500;
@@ -33,6 +36,12 @@ const FINISHED: &str = "finished";
 /// Written to read the store's clock.
 const STARTED: &str = "started";
 const MARKS: &str = "marks";
+
+/// What a sweep has read before its first decision.
+pub(super) struct Basis {
+    sweep: Sweep,
+    kept: KeptFiles,
+}
 
 impl Files {
     fn sweep_key(&self, name: &str) -> Result<String> {
@@ -73,7 +82,7 @@ impl Run<'_> {
     }
 
     /// Claims the cluster's folder, and reads the clocks and the backups.
-    pub(super) async fn begin_sweep(&self) -> Result<Sweep> {
+    pub(super) async fn begin_sweep(&self) -> Result<Basis> {
         let (files, store) = (self.files, &self.store);
         let (key, owner) = (files.sweep_key(OWNER)?, files.owner().await?);
         match store.get(&key).await? {
@@ -90,13 +99,28 @@ impl Run<'_> {
         self.put_json(&key, &now_ms).await?;
         let store_ms = store.head(&key).await?.map_or(0, |entry| entry.modified_ms);
         let live = files.cluster.live_groups()?;
-        let backups = files.backups.restorable(&live).await;
-        Ok(Sweep {
+        let failed = |why: anyhow::Error| Failure::Error(format!("{why:#}"));
+        let sweep = Sweep {
             now_ms,
             store_ms,
             grace_ms: files.settings.grace.as_millis() as u64,
-            backups: backups.map_err(|why| Failure::Error(format!("{why:#}")))?,
-        })
+            backups: files.backups.restorable(&live).await.map_err(failed)?,
+        };
+        let kept = files.backups.kept_files(now_ms).await.map_err(failed)?;
+        Ok(Basis { sweep, kept })
+    }
+
+    /// Those of `objects` that neither a row nor a kept snapshot refers to.
+    async fn unused(
+        &self,
+        Basis { sweep, kept }: &Basis,
+        place: Place,
+        partition: &Partition,
+        mut objects: Vec<String>,
+    ) -> Result<Unused> {
+        objects.retain(|key| !kept.spares(partition, key, sweep.grace_ms));
+        let cluster = &self.files.cluster;
+        Ok(cluster.unused_files(place, partition, objects).await?)
     }
 
     pub(super) async fn finish_sweep(&self) -> Result<()> {
@@ -114,10 +138,11 @@ impl Run<'_> {
 
     pub(super) async fn sweep(
         &self,
-        sweep: &Sweep,
+        basis: &Basis,
         place: Place,
         partition: &Partition,
     ) -> Result<()> {
+        let sweep = &basis.sweep;
         let marks = self.files.sweep_key(&format!("{MARKS}/{partition}"))?;
         let folder = self.files.folder_of(partition)?;
         let mut listing = self.store.list(&marks);
@@ -131,8 +156,7 @@ impl Run<'_> {
                 Ok(mark) => {
                     let mut objects = mark.objects().to_vec();
                     objects.retain(|key| key.rsplit_once('/').unwrap_or_default().0 == folder);
-                    let cluster = &self.files.cluster;
-                    let current = cluster.unused_files(place, partition, objects).await?;
+                    let current = self.unused(basis, place, partition, objects).await?;
                     sweep.decide(&mark, entry.modified_ms, &current, self.files.now_ms())
                 }
                 Err(_) => Verdict::Forget,
@@ -151,11 +175,7 @@ impl Run<'_> {
             if objects.is_empty() {
                 break;
             }
-            let unused = self
-                .files
-                .cluster
-                .unused_files(place, partition, objects)
-                .await?;
+            let unused = self.unused(basis, place, partition, objects).await?;
             if !unused.objects.is_empty() {
                 self.outcome.lock().unused += unused.objects.len() as u64;
                 let key = format!("{marks}/{}", self.files.new_name());

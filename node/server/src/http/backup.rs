@@ -4,7 +4,7 @@ use axum::{
     Router,
     extract::{Request, State},
     response::Response,
-    routing::post,
+    routing::{get, post},
 };
 use flower_api::{backup::path, clock};
 
@@ -24,6 +24,9 @@ pub(super) fn routes() -> Router<Front> {
     Router::new()
         .route(path::BACKUP, post(backup))
         .route(path::SCHEDULES, post(schedules))
+        .route(path::PIN, post(pin))
+        .route(path::RELEASE, post(release))
+        .route(path::KEPT, get(kept))
         .route(path::RESTORE, restore(Mode::NewCluster))
         .route(path::REJOIN, restore(Mode::Rejoin))
         .route(path::ARCHIVES, post(archives))
@@ -41,6 +44,27 @@ async fn schedules(State(front): State<Front>, request: Request) -> Response {
     led(front, request, BODY, |node, bytes, _| async move {
         node.backups.set_schedules(body::json(&bytes)?)?;
         Ok(node.group.done())
+    })
+    .await
+}
+
+async fn pin(State(front): State<Front>, request: Request) -> Response {
+    led(front, request, BODY, |node, bytes, _| async move {
+        Ok(node.backups.pin(body::json(&bytes)?)?)
+    })
+    .await
+}
+
+async fn release(State(front): State<Front>, request: Request) -> Response {
+    led(front, request, BODY, |node, bytes, _| async move {
+        Ok(node.backups.release(body::json(&bytes)?).await?)
+    })
+    .await
+}
+
+async fn kept(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, _, _| async move {
+        Ok(front.node()?.backups.kept().await?)
     })
     .await
 }

@@ -156,6 +156,16 @@ fn backup(scrape: &mut Scrape, report: &Report) {
         let missing = keys.missing().len().max(usize::from(keys.error.is_some()));
         scrape.number("flower_backup_keys_missing", missing as u64);
     }
+    if let Some(kept) = &backup.kept {
+        scrape.flag("flower_backup_keep_failing", kept.error.is_some());
+        if let Some(count) = kept.snapshots {
+            scrape.number("flower_backup_kept_snapshots", count);
+        }
+    }
+    if let Some(copy) = &backup.copy {
+        scrape.seconds("flower_backup_copy_lag_seconds", copy.lag_ms);
+        scrape.flag("flower_backup_copy_failing", copy.error.is_some());
+    }
     if let Some(drill) = &backup.last_drill {
         scrape.seconds("flower_backup_last_drill_timestamp_seconds", drill.at_ms);
         scrape.flag("flower_backup_drill_failed", drill.error.is_some());

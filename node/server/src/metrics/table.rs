@@ -607,6 +607,26 @@ pub const METRICS: &[Metric] = &[
         "Encryption keys that uploads or restores need, and that the key file lacks. Leader only.",
     ),
     gauge(
+        "flower_backup_kept_snapshots",
+        &[],
+        "Snapshots that are kept beyond the recovery window. Leader of group 0 only.",
+    ),
+    gauge(
+        "flower_backup_keep_failing",
+        &[],
+        "1 while a kept snapshot is damaged, or cannot be made or deleted. Leader of group 0 only.",
+    ),
+    gauge(
+        "flower_backup_copy_lag_seconds",
+        &[],
+        "Upper bound on the age of the oldest archived write that the second store lacks. Leader only.",
+    ),
+    gauge(
+        "flower_backup_copy_failing",
+        &[],
+        "1 while copying to the second store fails. Leader only.",
+    ),
+    gauge(
         "flower_backup_last_drill_timestamp_seconds",
         &[],
         "Time of the last restore drill. Leader only.",

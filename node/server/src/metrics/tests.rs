@@ -137,7 +137,9 @@ fn capacity() -> flower_api::capacity::Capacity {
 
 fn backup() -> flower_api::backup::BackupStatus {
     let status = serde_json::json!({
-        "enabled": true, "unarchivedMs": 1_500, "gaps": 0, "encryption": {},
+        "enabled": true, "unarchivedMs": 1_500,
+        "kept": { "snapshots": 1 }, "copy": {},
+        "gaps": 0, "encryption": {},
         "window": { "earliestMs": 1, "latestMs": 2, "earliestRevision": 1, "latestRevision": 2 },
         "lastSnapshot": { "atMs": 1, "revision": 1, "bytes": 1 },
         "lastDrill": { "atMs": 2, "revision": 2 },

@@ -43,6 +43,7 @@ impl Components {
             consensus,
             &group.router,
             settings.backup.clone(),
+            group.options.archive.clone(),
         );
         let cluster = Coordinator::new(&group, &backups);
         let watches = Watches::start(env, consensus, &group.queries, settings.watches);

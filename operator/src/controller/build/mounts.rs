@@ -19,6 +19,10 @@ pub(crate) const TLS_VARIABLE: &str = "FLOWER_TLS_DIR";
 pub(crate) const BACKUP_VARIABLE: &str = "FLOWER_BACKUP_URL";
 /// Set in exactly those pods that encrypt their backups.
 pub(crate) const KEYS_VARIABLE: &str = "FLOWER_BACKUP_KEYS_FILE";
+/// Set in exactly those pods that keep scheduled snapshots.
+pub(crate) const KEEP_VARIABLE: &str = "FLOWER_BACKUP_KEEP_DAILY";
+/// Set in exactly those pods that copy their backups to a second store.
+pub(crate) const COPY_VARIABLE: &str = "FLOWER_BACKUP_COPY_URL";
 const SCHEDULE_VARIABLE: &str = "FLOWER_BACKUP_SCHEDULE";
 const DRILL_VARIABLE: &str = "FLOWER_BACKUP_DRILL_SCHEDULE";
 const TLS_DIR: &str = "/etc/flower/tls";
@@ -72,12 +76,35 @@ pub(super) fn variables(cluster: &ValidatedCluster) -> impl Iterator<Item = Valu
             ("FLOWER_BACKUP_INTERVAL_MS", ms(backup.interval_seconds)),
         ]);
     }
+    all.extend(cluster.backup.iter().flat_map(keep_and_copy_variables));
     let mut overridable = [end_user_variables(cluster), app_variables(cluster)].concat();
     // `spec.pod.env` takes precedence, and server-side apply rejects duplicate names.
     overridable.retain(|(name, _)| cluster.pod.env.iter().all(|own| own.name != *name));
     all.extend(overridable);
     all.into_iter()
         .filter_map(|(name, value)| Some(json!({ "name": name, "value": value? })))
+}
+
+fn keep_and_copy_variables(backup: &Backup) -> Vec<(&'static str, Option<String>)> {
+    let mut all = Vec::new();
+    if let Some(keep) = backup.keep {
+        all.extend([
+            (KEEP_VARIABLE, Some(keep.daily.to_string())),
+            ("FLOWER_BACKUP_KEEP_MONTHLY", Some(keep.monthly.to_string())),
+            ("FLOWER_BACKUP_KEEP_YEARLY", Some(keep.yearly.to_string())),
+        ]);
+    }
+    if let Some(store) = backup.copy.clone().map(|copy| copy.store) {
+        let identity = store.workload_identity.then(|| "true".to_owned());
+        all.extend([
+            (COPY_VARIABLE, Some(store.url)),
+            ("FLOWER_BACKUP_COPY_ENDPOINT", store.endpoint),
+            ("FLOWER_BACKUP_COPY_REGION", store.region),
+            ("FLOWER_BACKUP_COPY_CREDENTIALS_DIR", store.credentials_dir),
+            ("FLOWER_BACKUP_COPY_WORKLOAD_IDENTITY", identity),
+        ]);
+    }
+    all
 }
 
 fn end_user_variables(cluster: &ValidatedCluster) -> Vec<(&'static str, Option<String>)> {
@@ -216,6 +243,7 @@ pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
     }
     if let Some(backup) = &cluster.backup {
         add_keys(pod, "flower-backup-keys", &backup.location);
+        backup.copy.iter().for_each(|copy| add_copy(pod, copy));
         add_previous_stores(pod, &backup.previous);
     }
 }
@@ -229,6 +257,15 @@ fn add_keys(pod: &mut Value, name: &str, location: &Location) {
             json!({ "name": name, "secret": secret }),
         );
         mount(pod, name, &keys.directory, true);
+    }
+}
+
+fn add_copy(pod: &mut Value, location: &Location) {
+    let claim = location.claim.as_deref();
+    // A pod cannot list one claim as two volumes.
+    match claim.and_then(|claim| volume_of_claim(pod, claim)) {
+        Some(volume) => mount(pod, &volume, &location.directory, false),
+        None => add_store(pod, "flower-backup-copy", location, claim.is_none()),
     }
 }
 

@@ -55,17 +55,31 @@ pub(super) fn staged(
     let hold = backup.and_then(|_| groups::postponed(groups, BACKUP_VARIABLE, "backup"));
     let encryption = backup.and_then(|one| one.encryption.as_ref());
     let keys_hold = encryption.and_then(|_| groups::postponed_encryption(groups));
+    let keep = backup
+        .and_then(|one| one.keep)
+        .filter(|keep| *keep != Default::default());
+    let keep_hold =
+        keep.and_then(|_| groups::postponed_addition(groups, mounts::KEEP_VARIABLE, "backup.keep"));
+    let copy = backup.and_then(|one| one.copy.as_ref());
+    let copy_hold =
+        copy.and_then(|_| groups::postponed_addition(groups, mounts::COPY_VARIABLE, "backup.copy"));
+    let supported = |backup: Backup| Backup {
+        keep: backup.keep.filter(|_| keep_hold.is_none()),
+        copy: backup.copy.filter(|_| copy_hold.is_none()),
+        ..backup
+    };
     let stage = |wanted: &ValidatedCluster| ValidatedCluster {
         mount_tls,
         backup: match (&hold, &keys_hold) {
             (Some(_), _) => None,
             (None, Some(_)) => (wanted.backup.clone()).and_then(|one| unencrypted(state, one)),
             (None, None) => wanted.backup.clone(),
-        },
+        }
+        .map(supported),
         ..wanted.clone()
     };
     let staged = wanted.iter().map(stage).collect();
-    (staged, hold.or(keys_hold))
+    (staged, hold.or(keys_hold).or(keep_hold).or(copy_hold))
 }
 
 /// The backups of pods that cannot encrypt yet. Plaintext goes only where it already does.

@@ -108,6 +108,8 @@ fn archive(old: ArchiveStatus, report: Option<&BackupStatus>, due: bool) -> Arch
         recoverable_from,
         earlier_windows,
         recoverable_to: old.recoverable_to.clone(),
+        kept: old.kept.clone(),
+        copy: old.copy.clone(),
         last_snapshot_at: report.last_snapshot.as_ref().map(|one| time(one.at_ms)),
         last_drill_at: report.last_drill.as_ref().map(|one| time(one.at_ms)),
         drill_error: report.last_drill.as_ref().and_then(|one| one.error.clone()),

@@ -10,7 +10,7 @@ use jiff::{Timestamp, tz::TimeZone};
 use super::{Refusal, refuse, seconds_within};
 use crate::{
     conditions::Reason::BackupInvalid,
-    crd::{FlowerCluster, backup as spec, encryption::Encryption},
+    crd::{FlowerCluster, backup as spec, encryption::Encryption, kept::Keep},
 };
 
 /// A store as the node sees it, and the volume that it needs.
@@ -57,6 +57,8 @@ impl Location {
 pub struct Backup {
     pub(crate) location: Location,
     pub(crate) previous: Vec<Location>,
+    pub(crate) keep: Option<Keep>,
+    pub(crate) copy: Option<Location>,
     pub(crate) schedule: String,
     pub(crate) drill_schedule: Option<String>,
     pub(crate) suspended: bool,
@@ -72,6 +74,7 @@ impl Backup {
             location: self.location.clone(),
             source,
             target: Target::Latest,
+            kept_snapshot: None,
             automatic: true,
         }
     }
@@ -83,6 +86,7 @@ pub struct Restore {
     pub(crate) location: Location,
     pub(crate) source: Option<ClusterId>,
     pub(crate) target: Target,
+    pub(crate) kept_snapshot: Option<String>,
     /// It comes from `spec.backup.autoRestore`, and uses the volume of the backup store.
     pub(crate) automatic: bool,
 }
@@ -91,6 +95,8 @@ pub(super) fn backup(spec: &spec::Backup) -> Result<Backup, Refusal> {
     Ok(Backup {
         location: location("backup", &spec.store)?.with_keys("backup", spec.encryption.as_ref()),
         previous: previous_stores(spec)?,
+        keep: spec.keep.filter(|keep| *keep != Keep::default()),
+        copy: copy(spec)?,
         schedule: schedule("schedule", &spec.schedule)?,
         drill_schedule: spec
             .drill_schedule
@@ -147,10 +153,17 @@ pub(super) fn restore(object: &FlowerCluster) -> Result<Option<Restore>, Refusal
             );
         }
     };
+    if spec.kept_snapshot.is_some() && target != Target::Latest {
+        return refuse(
+            BackupInvalid,
+            "spec.restore.keptSnapshot cannot be combined with a time or a revision",
+        );
+    }
     Ok(Some(Restore {
         location: restore_location(spec)?,
         source: spec.cluster_id.clone().map(ClusterId),
         target,
+        kept_snapshot: spec.kept_snapshot.clone(),
         automatic: false,
     }))
 }
@@ -174,6 +187,28 @@ pub(crate) fn previous_stores(spec: &spec::Backup) -> Result<Vec<Location>, Refu
         }
     }
     Ok(all)
+}
+
+/// `spec.backup.copy.store`, as the pods mount it.
+fn copy(spec: &spec::Backup) -> Result<Option<Location>, Refusal> {
+    let Some(copy) = &spec.copy else {
+        return Ok(None);
+    };
+    let first = location("backup", &spec.store)?;
+    let why = match locate(&copy.store, "/etc/flower/backup-copy".to_owned()) {
+        Err(why) => why,
+        Ok(second) if second.claim.is_some() && second.claim == first.claim => {
+            "it has the claim of spec.backup.store; give the copy a volume of its own"
+        }
+        Ok(second) if second.store.overlaps(&first.store) => {
+            "it is spec.backup.store, or one contains the other; give the copy a location of its own"
+        }
+        Ok(second) => return Ok(Some(second)),
+    };
+    refuse(
+        BackupInvalid,
+        format!("spec.backup.copy.store is invalid: {why}"),
+    )
 }
 
 fn unix_ms(time: &str) -> Result<u64, Refusal> {

@@ -209,6 +209,8 @@ fn check_claims(spec: &FlowerClusterSpec, cluster: &ClusterName) -> Result<(), R
     let backup = spec.backup.iter().map(|one| &one.store);
     let previous = spec.backup.iter().flat_map(|one| &one.previous_stores);
     let backup = backup.chain(previous.map(|one| &one.store));
+    let copy = spec.backup.iter().flat_map(|one| &one.copy);
+    let backup = backup.chain(copy.map(|one| &one.store));
     let stores = backup.chain(spec.restore.iter().map(|one| &one.store));
     let mut used: HashSet<&String> = stores.filter_map(|one| one.claim_name.as_ref()).collect();
     let data = format!("{CLAIM_TEMPLATE}-{cluster}-g");

@@ -70,6 +70,8 @@ fn is_used(spec: &FlowerClusterSpec, claim: &String) -> bool {
     let backup = spec.backup.iter().map(|one| &one.store);
     let previous = spec.backup.iter().flat_map(|one| &one.previous_stores);
     let backup = backup.chain(previous.map(|one| &one.store));
+    let copy = spec.backup.iter().flat_map(|one| &one.copy);
+    let backup = backup.chain(copy.map(|one| &one.store));
     let stores = backup.chain(spec.restore.iter().map(|one| &one.store));
     let volumes = spec.pod.volumes.iter();
     let volumes = volumes.filter_map(|one| Some(&one.persistent_volume_claim.as_ref()?.claim_name));

@@ -296,6 +296,14 @@ impl AdminApi for Fake {
     async fn backup(&self, at: &Endpoint, call: &TakeBackup) -> Result<Job, AdminError> {
         Ok(self.job(at, format!("backup {}", call.name)))
     }
+    async fn pin_snapshot(
+        &self,
+        at: &Endpoint,
+        call: &backup::kept::PinSnapshot,
+    ) -> Result<Job, AdminError> {
+        let (name, time_ms, days) = (&call.name, call.time_ms, call.keep_ms / 86_400_000);
+        Ok(self.job(at, format!("pin {name} {time_ms:?} {days}")))
+    }
     async fn restore(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
         let job = self.job(
             at,
@@ -304,6 +312,9 @@ impl AdminApi for Fake {
                 call.store.url, call.target, call.groups
             ),
         );
+        if let Some(name) = &call.kept_snapshot {
+            self.job(at, format!("kept {name}"));
+        }
         if job.phase == Phase::Completed {
             self.bootstrap(at, &call.bootstrap).await?;
             self.group_at(at).0.lock().backup.restored_from =

@@ -1,13 +1,19 @@
 //! Rolls a received snapshot forward through log records before it is installed, so that a restore
 //! needs one copy of the data and takes effect with one rename.
 
+use std::sync::Arc;
+
 use flower_api::Revision;
 use flower_engine::{Space, View};
 use redb::{ReadableDatabase, ReadableTable};
 
 use super::{COMMIT_BYTES, FILE, Verified};
 use crate::{
-    Fatal, LogRecord, Payload, record::last_writes, state::write_run, tables, view::stored::Stored,
+    Fatal, LogRecord, Payload,
+    record::last_writes,
+    state::write_run,
+    tables,
+    view::{Standing, StateView, stored::Stored},
 };
 
 /// Counted for each write in addition to its size, because scattered writes copy whole pages.
@@ -21,13 +27,38 @@ fn failed(error: impl std::fmt::Display) -> Fatal {
 pub struct Readable {
     // Declared first, so that the transaction ends before the file closes.
     stored: Stored,
-    _snapshot: Box<Verified>,
+    snapshot: Box<Verified>,
 }
 
 impl Readable {
     /// Its records.
     pub fn view(&self) -> &dyn View {
         &self.stored
+    }
+
+    /// A view from which a new snapshot can be taken. Drop it before this.
+    ///
+    /// # Errors
+    /// If the disk fails, or only a [selection](super::Receiving::selecting) was received.
+    pub fn state_view(&self) -> Result<Arc<StateView>, Fatal> {
+        let receiving = &self.snapshot.receiving;
+        let header = receiving.header.as_ref();
+        let header = header.filter(|_| receiving.selection.is_none());
+        let header = header.ok_or_else(|| failed("the snapshot is incomplete"))?;
+        let file = receiving.open_file().map_err(failed)?;
+        let txn = file.db.begin_read().map_err(failed)?;
+        let standing = Standing {
+            applied: header.applied,
+            revision: header.revision,
+            totals: header.totals,
+            ..Standing::default()
+        };
+        let membership = header.membership.clone();
+        let membership = membership.map(|(position, bytes)| (position, bytes.into()));
+        let stored = Stored::open(&txn, None).map_err(failed)?;
+        Ok(Arc::new(StateView::uninstalled(
+            stored, standing, membership,
+        )))
     }
 }
 
@@ -102,7 +133,7 @@ impl Verified {
         let txn = file.db.begin_read().map_err(failed)?;
         Ok(Readable {
             stored: Stored::open(&txn, None).map_err(failed)?,
-            _snapshot: self,
+            snapshot: self,
         })
     }
 

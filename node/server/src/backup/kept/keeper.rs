@@ -1,0 +1,234 @@
+//! The work of group 0's leader on kept snapshots: it makes those that are due or requested, looks
+//! for damage and deletes the expired. One loop does it all, so no pin races with a deletion.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use anyhow::{Result, bail};
+use flower_api::{
+    GroupId,
+    backup::kept::{KeepPolicy, KeptStatus, PinSnapshot},
+};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::{
+    builder::Purpose,
+    index::{Entry, Index, KeptFolder, PARTIAL},
+    policy::{self, DAY_MS},
+};
+use crate::{
+    backup::{format::Pair, job::Tracker, leader::Leader},
+    env::Mono,
+};
+
+/// The time between two looks at the store while nothing changes.
+const RECHECK: Duration = Duration::from_secs(3_600);
+/// Without a policy there is rarely anything to find, so a new leader is in no hurry.
+const FIRST_LOOK: Duration = Duration::from_secs(60);
+const MAX_BACKOFF: Duration = Duration::from_secs(6 * 3_600);
+/// The age at which an interrupted snapshot is deleted.
+const ABANDONED_MS: u64 = 3_600_000;
+
+#[derive(Default)]
+pub(in crate::backup) struct Keeper {
+    pub(super) wake: Notify,
+    pub(super) state: Mutex<KeeperState>,
+}
+
+#[derive(Default)]
+pub(super) struct KeeperState {
+    pub requests: Vec<(PinSnapshot, Tracker)>,
+    /// Counts the changes to the store.
+    pub version: u64,
+    status: Option<KeptStatus>,
+}
+
+impl Keeper {
+    pub fn status(&self) -> Option<KeptStatus> {
+        self.state.lock().status.clone()
+    }
+
+    pub fn version(&self) -> u64 {
+        self.state.lock().version
+    }
+
+    pub(super) fn changed(&self) {
+        self.state.lock().version += 1;
+        self.wake.notify_one();
+    }
+}
+
+/// What the loop remembers within a term.
+#[derive(Default)]
+struct History {
+    /// The midnights whose snapshot could not be made.
+    failures: BTreeMap<u64, Failure>,
+    /// The day of the last audit, if it found nothing.
+    audited: Option<u64>,
+}
+
+struct Failure {
+    why: String,
+    pause: Duration,
+    retry_at: Mono,
+}
+
+impl Leader {
+    pub(in crate::backup) async fn keep_snapshots(&self) {
+        let archive = &self.archive;
+        if archive.consensus.me().group != GroupId(0) {
+            return;
+        }
+        let (clock, poll) = (&archive.env.clock, archive.settings.probe_interval());
+        if archive.options.keep == KeepPolicy::default() {
+            let woken = self.keeper.wake.notified();
+            archive.env.within(FIRST_LOOK, woken).await;
+        }
+        let (mut history, mut seen, mut due) = (History::default(), None, Mono::default());
+        let mut error = None;
+        loop {
+            self.serve_pins().await;
+            let start_ms = self.window_start_ms();
+            let inputs = (start_ms, self.now_ms() / DAY_MS, self.keeper.version());
+            if let Some(start_ms) = start_ms
+                && (seen != Some(inputs) || clock.mono() >= due)
+            {
+                let result = self.tend_kept(start_ms, &mut history).await;
+                let pause = if result.is_ok() { RECHECK } else { 5 * poll };
+                let result = result.and_then(|index| first_problem(&index, &history));
+                self.record("keeping snapshots", &mut error, &result);
+                let state = &mut *self.keeper.state.lock();
+                state
+                    .status
+                    .get_or_insert_default()
+                    .error
+                    .clone_from(&error);
+                let retries = history.failures.values().map(|failure| failure.retry_at);
+                due = retries.fold(clock.mono() + pause, Mono::min);
+                due = due.max(clock.mono() + poll);
+                seen = Some(inputs);
+            }
+            let pause = start_ms.map_or(archive.settings.interval, |_| poll);
+            archive.env.within(pause, self.keeper.wake.notified()).await;
+        }
+    }
+
+    /// The time of the oldest snapshot of the timeline, once the archive is known to be sound.
+    fn window_start_ms(&self) -> Option<u64> {
+        let state = self.state.lock();
+        let times = state
+            .catalog
+            .manifests
+            .iter()
+            .map(|one| one.point.time_ms());
+        times
+            .min()
+            .filter(|_| state.audited && state.log_error.is_none())
+    }
+
+    async fn tend_kept(&self, start_ms: u64, history: &mut History) -> Result<Index> {
+        let folder = KeptFolder::of(&self.archive.root().await?, &self.archive.cluster()?);
+        let mut index = folder.read().await?;
+        let today = Some(self.now_ms() / DAY_MS);
+        if history.audited != today {
+            folder.audit(&mut index).await?;
+            history.audited = today.filter(|_| index.entries.iter().all(Entry::is_sound));
+        }
+        self.make_due(&mut index, start_ms, history).await;
+        self.publish(&index);
+        self.delete_expired(&folder, &mut index, start_ms).await?;
+        self.publish(&index);
+        Ok(index)
+    }
+
+    fn publish(&self, index: &Index) {
+        let times = index.entries.iter().map(Entry::time_ms);
+        let state = &mut *self.keeper.state.lock();
+        let status = state.status.get_or_insert_default();
+        status.snapshots = Some(index.entries.len() as u64);
+        (status.oldest_ms, status.newest_ms) = (times.clone().min(), times.max());
+    }
+
+    /// Makes the scheduled snapshots that are due, and notes those that fail.
+    async fn make_due(&self, index: &mut Index, start_ms: u64, history: &mut History) {
+        let (clock, keep) = (&self.archive.env.clock, self.archive.options.keep);
+        let (began, failures) = (clock.mono(), &mut history.failures);
+        loop {
+            let is_paused = |ms: u64| failures.get(&ms).is_some_and(|one| one.retry_at > began);
+            let due = policy::next_due(&index.entries, keep, start_ms, self.now_ms(), is_paused);
+            let Some(time_ms) = due else { break };
+            let (purpose, job) = (Purpose::Scheduled(keep), Tracker::default());
+            match self.build_kept(time_ms, purpose, &job).await {
+                Ok(entry) => {
+                    failures.remove(&time_ms);
+                    index.entries.push(entry);
+                    self.keeper.changed();
+                }
+                Err(error) => {
+                    let (why, day) = (format!("{error:#}"), policy::date(time_ms));
+                    warn!(day, why, "cannot keep a snapshot; will retry");
+                    let first = self.archive.settings.probe_interval();
+                    let last = failures.get(&time_ms).map(|failure| failure.pause);
+                    let pause = last.map_or(first, |last| MAX_BACKOFF.min(2 * last));
+                    let retry_at = clock.mono() + pause;
+                    let failure = Failure {
+                        why,
+                        pause,
+                        retry_at,
+                    };
+                    failures.insert(time_ms, failure);
+                }
+            }
+        }
+        // Those that were not tried again are no longer due.
+        failures.retain(|_, failure| failure.retry_at > began);
+    }
+
+    async fn delete_expired(
+        &self,
+        folder: &KeptFolder,
+        index: &mut Index,
+        start_ms: u64,
+    ) -> Result<()> {
+        let (now_ms, keep) = (self.now_ms(), self.archive.options.keep);
+        // A pin is over once its end has left the recovery window, which no wrong clock can hasten.
+        let store_ms = self.state.lock().catalog.head_ms.unwrap_or(0);
+        let retention_ms = self.archive.settings.retention_ms;
+        let horizon_ms = start_ms.min(now_ms.min(store_ms).saturating_sub(retention_ms));
+        let mut garbage = policy::expired(&index.entries, keep, |own| own, horizon_ms, now_ms);
+        let is_abandoned =
+            |id: &&Pair| id.1.saturating_add(ABANDONED_MS) < now_ms && index.get(**id).is_none();
+        garbage.extend(index.partial.iter().filter(is_abandoned));
+        for id in garbage {
+            self.claim(None).await?;
+            self.current().await?;
+            folder.mark(id, PARTIAL).await?;
+            folder.delete(id).await?;
+            info!(day = policy::date(id.0), "deleted a kept snapshot");
+            index.entries.retain(|entry| entry.id != id);
+        }
+        Ok(())
+    }
+}
+
+/// Fails if a snapshot is damaged, or one is missing that no later one stands in for.
+fn first_problem(index: &Index, history: &History) -> Result<()> {
+    let is_wanted = |entry: &&Entry| !entry.is_released();
+    for entry in index.entries.iter().filter(is_wanted) {
+        if let Some(why) = entry.damage.first() {
+            bail!("the kept snapshot '{}' is damaged: {why}", entry.name());
+        }
+    }
+    let scheduled = index.entries.iter().filter(|one| one.policy().is_some());
+    let newest_ms = scheduled.map(Entry::time_ms).max();
+    match history.failures.last_key_value() {
+        Some((ms, failure)) if Some(*ms) > newest_ms => {
+            bail!(
+                "cannot keep the snapshot of {}: {}",
+                policy::date(*ms),
+                failure.why
+            )
+        }
+        _ => Ok(()),
+    }
+}
