@@ -174,6 +174,11 @@ pub const ALL: &[Part] = &[
                 "JOB_FIRST_SEED={seed} JOB_SEEDS=2 cargo test --quiet {packages} --test it jobs::tenants::",
             ),
             Check::search(
+                "promotions",
+                5,
+                "STANDBY_FIRST_SEED={seed} STANDBY_SEEDS=2 cargo test --quiet {packages} --lib -- standby::a_ standby::only_",
+            ),
+            Check::search(
                 "action-plans",
                 5,
                 "WORKFLOW_FIRST_SEED={seed} WORKFLOW_SEEDS=5 cargo test --quiet {packages} --lib workflows::tests::random_plans",
@@ -321,6 +326,11 @@ pub const ALL: &[Part] = &[
         ],
         // Only one SeaweedFS can run at a time.
         exclusive: &[t::encryption::TEST, t::kept_backups::TEST, t::files::TEST],
+        ..EMPTY
+    },
+    Part {
+        name: "standby",
+        exclusive: &[t::standby::TEST, t::standby::recovery_time::TEST],
         ..EMPTY
     },
     Part {

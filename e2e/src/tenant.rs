@@ -18,9 +18,14 @@ use crate::workload::{Caller, Workload};
 
 const LIMIT: Duration = Duration::from_secs(120);
 
+/// Creates a partition in `group`.
+pub async fn create(flower: &Flower, name: &str, group: u32) -> Result<()> {
+    place(flower, path::PARTITIONS, name, group).await
+}
+
 /// Creates a partition in `group` and waits until its writers are served.
 pub async fn start(flower: &Flower, name: &str, group: u32) -> Result<Workload> {
-    place(flower, path::PARTITIONS, name, group).await?;
+    create(flower, name, group).await?;
     let work = Workload::through(
         Caller::of(flower).await?.within(name),
         2,

@@ -71,6 +71,7 @@ pub mod set_deleted;
 pub mod shrinks;
 pub mod sidecars;
 pub mod small_volumes;
+pub mod standby;
 pub mod storage_full;
 pub mod tenant_restore;
 pub mod tenants;

@@ -91,6 +91,14 @@ impl Caller {
         })
     }
 
+    /// The same client, at another URL.
+    pub fn at(self, url: &str) -> Self {
+        Self {
+            base: url.to_owned(),
+            ..self
+        }
+    }
+
     /// The same client for a named partition.
     pub fn within(self, partition: &str) -> Self {
         Self {

@@ -57,6 +57,8 @@ pub enum Type {
     RouteAccepted,
     /// No sidecar or init container is failing.
     SidecarsHealthy,
+    /// Every group of a standby is applying its source's archive. Absent after the promotion.
+    Following,
 }
 
 impl Type {
@@ -86,6 +88,7 @@ impl Type {
             Self::DeletionProtected => "DeletionProtected",
             Self::RouteAccepted => "RouteAccepted",
             Self::SidecarsHealthy => "SidecarsHealthy",
+            Self::Following => "Following",
         }
     }
 }
@@ -334,6 +337,12 @@ reasons! {
     // MemoryAtRisk
     MemorySufficient,
     MemoryLimitTooLow,
+    // Standby clusters
+    Following,
+    StandbyFailed,
+    Promoting,
+    Promoted,
+    Superseded,
     // Integrity
     StorageDamaged,
     StatesDiffer,
@@ -403,6 +412,8 @@ impl Reason {
                 | Self::WaitingForMaintenance
                 | Self::RemovingGroups
                 | Self::Restoring
+                | Self::Following
+                | Self::Promoting
         )
     }
 }

@@ -26,6 +26,7 @@ pub mod restore;
 pub mod rollout;
 pub mod security;
 pub mod settings;
+pub mod standby;
 pub mod status;
 
 pub use pod::{EnvVar, Pod, Resources};

@@ -420,6 +420,31 @@ tests:
               summary: The second backup store of shop/orders is behind
               description: Recent writes can be restored only from the first store.
               runbook_url: RUNBOOKS/FlowerBackupCopyFailing.md
+  - name: StandbyBehind
+    interval: 1m
+    input_series:
+      - series: flower_standby_lag_seconds{namespace="shop", flower_cluster="west", flower_group="0"}
+        values: 60x10 200+60x10
+      - series: flower_is_leader{namespace="shop", flower_cluster="west", flower_group="0"}
+        values: 0x20
+      - series: flower_operator_cluster_condition{namespace="shop", flower_cluster="north", condition="Following", reason="StandbyFailed"}
+        values: _x11 0x10
+    alert_rule_test:
+      - { eval_time: 10m, alertname: FlowerNoLeader, exp_alerts: [] }
+      - { eval_time: 10m, alertname: FlowerStandbyBehind, exp_alerts: [] }
+      - eval_time: 18m
+        alertname: FlowerStandbyBehind
+        exp_alerts:
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: west }
+            exp_annotations:
+              summary: The standby shop/west is not keeping up
+              description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
+              runbook_url: RUNBOOKS/FlowerStandbyBehind.md
+          - exp_labels: { severity: critical, namespace: shop, flower_cluster: north }
+            exp_annotations:
+              summary: The standby shop/north is not keeping up
+              description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
+              runbook_url: RUNBOOKS/FlowerStandbyBehind.md
   - name: BackupUnverified
     interval: 1m
     input_series:

@@ -28,7 +28,7 @@ members!(flower_api::admin::AdminError { code });
 fields!(flower_api::admin::Endpoint { 0: _ });
 items!(flower_api::backup { Archive Archives BUCKET_PLACEHOLDER BackupStatus DISABLED Drill Job Lineage ListArchives MAX_NAME_BYTES Phase Provider Restore Restored STORE_UNAVAILABLE Snapshot Source Store TakeBackup Target Window path });
 items!(flower_api::backup::path { ACCEPT_LOSS ARCHIVES BACKUP REJOIN RESTORE });
-fields!(flower_api::backup::Archive { cluster: _, groups: _, restored_from: _, window: _, last_activity_ms: _, active: _ });
+fields!(flower_api::backup::Archive { cluster: _, groups: _, restored_from: _, window: _, last_activity_ms: _, active: _, .. }); // A format that grows.
 fields!(flower_api::backup::Archives { archives: _ });
 members!(flower_api::backup::Archives { successor lineage });
 variants!(flower_api::backup::Lineage { E::Empty | E::Newest {0: _} | E::Ambiguous {0: _} });

@@ -431,6 +431,22 @@ pub trait AdminApi: Send + Sync {
     ) -> Result<backup::Archives, AdminError> {
         Err(unsupported(at, backup::path::ARCHIVES))
     }
+    /// Starts or polls the follower of a standby's group.
+    async fn follow(
+        &self,
+        at: &Endpoint,
+        _call: &backup::standby::Follow,
+    ) -> Result<backup::standby::FollowerStatus, AdminError> {
+        Err(unsupported(at, backup::path::FOLLOW))
+    }
+    /// Starts or polls the bootstrap of a group from its follower's state.
+    async fn promote_standby(
+        &self,
+        at: &Endpoint,
+        _call: &backup::Restore,
+    ) -> Result<backup::Job, AdminError> {
+        Err(unsupported(at, backup::path::PROMOTE_STANDBY))
+    }
 }
 
 /// The default for calls added to [`AdminApi`] later, so that existing implementations compile.

@@ -4,6 +4,7 @@ mod copy;
 pub mod encryption;
 pub mod kept;
 mod lineage;
+pub mod standby;
 
 use serde::{Deserialize, Serialize};
 
@@ -43,6 +44,13 @@ pub mod path {
     pub const RELEASE: &str = "/v1/admin/backup/release";
     /// Lists the [kept snapshots](super::kept::KeptSnapshot), on any node.
     pub const KEPT: &str = "/v1/admin/backup/kept";
+    /// Takes [`Follow`](super::standby::Follow), on an uninitialized node.
+    pub const FOLLOW: &str = "/v1/admin/standby/follow";
+    /// Takes [`Restore`](super::Restore) with the revision of a [`Cut`](super::standby::Cut), on a
+    /// follower.
+    pub const PROMOTE_STANDBY: &str = "/v1/admin/standby/promote";
+    /// Makes a source accept mutations again after the promotion of a standby. On the leader.
+    pub const CANCEL_PROMOTION: &str = "/v1/admin/standby/cancel";
 }
 
 /// Error code for a listing that the object store did not complete.
@@ -347,6 +355,12 @@ pub struct BackupStatus {
     /// The state that this group was restored from. Every member reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<Source>,
+    /// The progress of this node, while it follows an archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub follower: Option<standby::FollowerStatus>,
+    /// The promoted standby for which this group refuses mutations. Every member reports it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub superseded_by: Option<ClusterId>,
     /// Missing or corrupt objects, and times that a wrong clock has made ambiguous.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

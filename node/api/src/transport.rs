@@ -9,7 +9,10 @@ use crate::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, path,
     },
-    backup::{self, Job, Restore, TakeBackup},
+    backup::{
+        self, Job, Restore, TakeBackup,
+        standby::{Follow, FollowerStatus},
+    },
     capacity::{Compact, LowerMemory, Tune},
     partitions::{self, SetGroups},
     report::{Identity, Report},
@@ -248,6 +251,19 @@ impl<O: AdminTransport + ?Sized> AdminApi for O {
         call: &backup::ListArchives,
     ) -> Result<backup::Archives, AdminError> {
         tell(self, at, backup::path::ARCHIVES, Patience::Change, call).await
+    }
+    async fn follow(&self, at: &Endpoint, call: &Follow) -> Result<FollowerStatus, AdminError> {
+        tell(self, at, backup::path::FOLLOW, Patience::Read, call).await
+    }
+    async fn promote_standby(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
+        tell(
+            self,
+            at,
+            backup::path::PROMOTE_STANDBY,
+            Patience::Change,
+            call,
+        )
+        .await
     }
     async fn deploy(&self, at: &Endpoint, call: &Deploy) -> Result<Deployed, AdminError> {
         tell(self, at, path::DEPLOY, Patience::Long, call).await

@@ -14,6 +14,7 @@ use flower_api::{
         Job, Phase, Snapshot, Source, TakeBackup, Window, encryption::NeededKey, kept::KeptSnapshot,
     },
     report::Role,
+    transport::{AdminRequest, AdminTransport, Patience},
 };
 use flower_server::backup::{
     catalog::{self, Catalog, format_time, format_window},
@@ -56,6 +57,8 @@ enum Action {
     Prune(prune::PruneArgs),
     /// Check a file of encryption keys, and show the id of each key.
     Keys(keys::KeysArgs),
+    /// Accept mutations again after the promotion of a standby. Delete that cluster first.
+    CancelPromotion(AdminTarget),
 }
 
 #[derive(Debug, Args)]
@@ -72,6 +75,7 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
         Action::Create(CreateArgs { name, at }) => (at, name, false),
         Action::Verify(at) => (at, None, true),
         Action::Status(at) => return show_status(&at, output).await,
+        Action::CancelPromotion(at) => return cancel_promotion(&at, output).await,
         Action::List(store) => return list(&store, output).await,
         Action::Pin(args) => return kept::pin(args, output).await,
         Action::Release(args) => return kept::release(args, output).await,
@@ -106,6 +110,28 @@ async fn complete<F: Future<Output = Result<Job, AdminError>>>(
 ) -> Result<Job, Failure> {
     let mut job = request().await?;
     let bar = progress::bytes(label, 0);
+async fn cancel_promotion(target: &AdminTarget, output: Output) -> Result<(), Failure> {
+    let (client, at) = target.client()?;
+    let request = AdminRequest::post(flower_api::backup::path::CANCEL_PROMOTION, Patience::Long);
+    let done: flower_api::admin::Done = client.exchange(&at, request).await?.decoded(&at)?;
+    if output == Output::Json {
+        return print::json(&done);
+    }
+    print::line("No promotion is in effect. Every group accepts mutations within a few seconds.");
+    Ok(())
+}
+
+async fn complete(target: &AdminTarget, call: &TakeBackup) -> Result<Job, Failure> {
+    let (client, at) = target.client()?;
+    let mut job = client.backup(&at, call).await?;
+    let bar = progress::bytes(
+        if call.verify {
+            "Verifying"
+        } else {
+            "Uploading"
+        },
+        0,
+    );
     let mut last_response = Instant::now();
     while job.phase == Phase::Running {
         bar.set_length(job.total_bytes.max(1));
@@ -186,6 +212,12 @@ async fn show_status(target: &AdminTarget, output: Output) -> Result<(), Failure
             "{:<15}{}",
             "Restored from",
             describe_source(source)
+        ));
+    }
+    if let Some(standby) = &status.superseded_by {
+        print::line(format!(
+            "{:<15}cluster {standby}; mutations are refused",
+            "Superseded by"
         ));
     }
     if let Some(gaps @ 1..) = status.gaps {

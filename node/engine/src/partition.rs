@@ -16,6 +16,7 @@ mod records;
 pub mod removal;
 pub mod restore;
 mod rollout;
+mod successor;
 #[cfg(test)]
 mod tests;
 mod view;
@@ -25,3 +26,4 @@ pub use command::{Change, Command, Floor, execute};
 pub use keys::{metadata_owner, owner_of};
 pub use records::{Cursor, Records};
 pub use rollout::{bundles_in_use, is_outdated, shared_bundles};
+pub use successor::Successor;

@@ -11,6 +11,7 @@ mod clock;
 pub mod copy;
 mod download;
 mod encryption;
+mod fencing;
 mod format;
 mod job;
 pub mod kept;
@@ -22,11 +23,13 @@ mod maintenance;
 mod origin;
 mod partition;
 pub mod plan;
+mod promotion;
 pub(crate) mod providers;
 mod restorable;
 mod restore;
 mod retention;
 mod schedules;
+pub(crate) mod standby;
 pub mod store;
 #[cfg(test)]
 mod tests;
@@ -42,7 +45,11 @@ use flower_api::{
     backup::{self, BackupStatus, Job, MAX_NAME_BYTES, Restore, Schedules, TakeBackup},
     wire::{self, Problem},
 };
-use flower_engine::{Space, View, key::meta, partition::removal};
+use flower_engine::{
+    Space, View,
+    key::meta,
+    partition::{Successor, removal},
+};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 
@@ -71,6 +78,7 @@ pub(crate) struct Backups {
     archive: Option<Arc<Archive>>,
     leader: Mutex<Option<Arc<Leader>>>,
     restore: Mutex<Option<(Restore, Tracker)>>,
+    standby: Mutex<Option<Arc<standby::Standby>>>,
 }
 
 impl Backups {
@@ -135,6 +143,8 @@ impl Backups {
             enabled: self.archive.is_some(),
             live_schedules: true,
             can_encrypt: true,
+            follower: self.follower_status(),
+            superseded_by: Successor::of(view).ok().flatten().map(|one| one.cluster),
             uploaded_bytes: self
                 .archive
                 .as_ref()

@@ -62,6 +62,16 @@ struct State {
     newest: BTreeMap<Path, u64>,
     /// The file names of objects in which a delayed write has replaced a later one.
     overtaken: BTreeSet<String>,
+    replication: Option<Replication>,
+}
+
+/// Copies each object between two prefixes after a random delay, so that they arrive out of order.
+#[derive(Debug)]
+struct Replication {
+    prefixes: [&'static str; 2],
+    delay_ms: u64,
+    /// Copies in flight, by arrival time and the number of their write.
+    copies: BTreeMap<(Duration, u64), (Path, PutPayload)>,
 }
 
 /// The random outcome of one request.
@@ -80,6 +90,7 @@ impl Bucket {
             sent: 0,
             newest: BTreeMap::new(),
             overtaken: BTreeSet::new(),
+            replication: None,
         };
         Self {
             objects: Arc::new(objects),
@@ -105,6 +116,16 @@ impl Bucket {
         self.state().service = service;
     }
 
+    /// Starts or stops replicating between two prefixes. The copies in flight are lost.
+    #[cfg(test)]
+    pub fn set_replication(&self, settings: Option<([&'static str; 2], u64)>) {
+        self.state().replication = settings.map(|(prefixes, delay_ms)| Replication {
+            prefixes,
+            delay_ms,
+            copies: BTreeMap::new(),
+        });
+    }
+
     /// The objects as they are now.
     pub fn copy(&self) -> InMemory {
         self.objects.fork()
@@ -126,9 +147,39 @@ impl Bucket {
                 state.overtaken.extend(path.filename().map(Into::into));
             }
             *newest = number.max(*newest);
-            let stored = self.objects.put(&path, payload).now_or_never();
-            assert!(matches!(stored, Some(Ok(_))), "memory accepts every write");
+            if let Some(Replication {
+                prefixes: [one, other],
+                delay_ms,
+                copies,
+            }) = &mut state.replication
+            {
+                let swap =
+                    |from: &str, to| Some(format!("{to}{}", path.as_ref().strip_prefix(from)?));
+                let copy = swap(one, *other).or_else(|| swap(other, *one));
+                let arrival = now() + Duration::from_millis(state.rng.random_range(0..=*delay_ms));
+                copies.extend(copy.map(|copy| ((arrival, number), (copy.into(), payload.clone()))));
+            }
+            self.store(&path, payload);
         }
+        while let Some(replication) = &mut state.replication
+            && let Some(copy) = replication
+                .copies
+                .first_entry()
+                .filter(|c| c.key().0 <= now())
+        {
+            // As in real stores, the later version of an object wins.
+            let ((_, number), (path, payload)) = copy.remove_entry();
+            let newest = state.newest.entry(path.clone()).or_default();
+            if number > *newest {
+                *newest = number;
+                self.store(&path, payload);
+            }
+        }
+    }
+
+    fn store(&self, path: &Path, payload: PutPayload) {
+        let stored = self.objects.put(path, payload).now_or_never();
+        assert!(matches!(stored, Some(Ok(_))), "memory accepts every write");
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

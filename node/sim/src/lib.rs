@@ -43,6 +43,8 @@ pub mod scenes;
 pub mod seeds;
 pub mod stage;
 pub mod stale;
+#[cfg(test)]
+mod standby;
 pub mod told;
 mod users;
 pub mod watch;

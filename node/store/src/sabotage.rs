@@ -133,6 +133,8 @@ pub enum Fix {
     VariablesOnAllNodes,
     /// A moved partition's new group checks the lease of each mutation from an earlier attempt.
     MovedAttemptsConfirmLease,
+    /// A standby's group applies a step of a move only after the other group's step before it.
+    StandbyKeepsMoveOrder,
 }
 
 #[cfg(feature = "sim")]

@@ -11,7 +11,7 @@ use flower_api::{
 use super::{
     groups::Group,
     observe,
-    plan::{Hold, origin, restore},
+    plan::{Hold, origin, restore, standby},
     validate::backup::Backup,
 };
 use crate::{conditions::Reason, context::Ctx, crd::backup::RestoreStatus};
@@ -51,7 +51,8 @@ pub(super) async fn survey(ctx: &Ctx, groups: &mut [Group]) -> Option<Survey> {
         .and_then(|one| one.restore.as_ref())
         .is_some_and(|job| job.phase != Phase::Failed);
     let decided = started && (automatic.is_none() || source.is_some());
-    let due = restore::is_empty(cluster, observed) && !cluster.paused && !decided;
+    let is_standby = standby::mode(cluster).is_some() || observed.status.standby.is_some();
+    let due = restore::is_empty(cluster, observed) && !cluster.paused && !decided && !is_standby;
     let survey = match &automatic {
         _ if !due => None,
         Some(backup) => Some(choose(ctx, &groups[0], backup, own).await),

@@ -47,6 +47,7 @@ pub(super) mod sources;
 mod space;
 mod specs;
 pub(crate) mod spread;
+pub(super) mod standby;
 pub mod step;
 pub(super) mod storage;
 pub(crate) mod tasks;
@@ -124,6 +125,7 @@ impl Hold {
                 | Reason::NewerSpecSeen
                 | Reason::CompactionBlocked
                 | Reason::Hibernated
+                | Reason::Following
                 | Reason::WaitingForMaintenance
         )
     }

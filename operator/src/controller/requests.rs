@@ -15,6 +15,7 @@ use super::{
     groups::Group,
     leader::Leader,
     plan::cluster::{ClusterState, Inspection, Request},
+    restore,
 };
 use crate::{context::Ctx, crd::WhenDeleted, error::Error};
 
@@ -60,6 +61,10 @@ pub(super) async fn send(
         Request::BackUp(name) => {
             let request = |group| backups::request(ctx, group, name.clone());
             responses.backups = Some(join_all(state.groups.iter().map(request)).await);
+        }
+        Request::Follow(promotion) => {
+            let request = |group| restore::follow(ctx, group, promotion);
+            responses.followers = Some(join_all(state.groups.iter().map(request)).await);
         }
     }
     Ok(())

@@ -1,15 +1,22 @@
-//! Starts and polls the restore of a group's first member.
+//! Starts and polls the restore of a group's first member, and its follower in a standby.
 
 use flower_api::{
     admin::{AdminApi, AdminError, Bootstrap, Endpoint},
-    backup::{Job, Phase, Restore, Target},
+    backup::{
+        Job, Phase, Restore, Target,
+        standby::{Follow, FollowerStatus, PromotionKind},
+    },
+    ids::{GroupId, Revision},
+    ports,
 };
 
 use super::{
     act::{Acted, Stage},
-    plan::Hold,
+    groups::Group,
+    observe,
+    plan::{Hold, standby},
 };
-use crate::conditions::Reason;
+use crate::{conditions::Reason, context::Ctx};
 
 /// The node retries a failed restore when the call is repeated, and stays empty until one succeeds.
 pub(super) async fn poll(
@@ -21,7 +28,7 @@ pub(super) async fn poll(
     let Some(spec) = stage.cluster.restore.clone() else {
         return Ok(Acted::Nothing);
     };
-    let call = Restore {
+    let mut call = Restore {
         bootstrap,
         store: spec.location.store,
         source: spec.source,
@@ -29,7 +36,52 @@ pub(super) async fn poll(
         kept_snapshot: spec.kept_snapshot,
         groups: stage.observed.status.restored_groups.unsigned_abs(),
     };
-    admin.restore(at, &call).await.map(outcome)
+    let Some(promoted) = standby::promoted(stage.observed) else {
+        return admin.restore(at, &call).await.map(outcome);
+    };
+    let Some(group) = promoted
+        .groups
+        .iter()
+        .find(|one| one.group == stage.cluster.group)
+    else {
+        let message = "status.standby has no revision for this group; delete this FlowerCluster and its claims, and restore again";
+        return Ok(Acted::Held(Hold::new(Reason::RestoreFailed, message)));
+    };
+    call.source.clone_from(&promoted.source);
+    call.target = Target::Revision(Revision(group.revision));
+    admin.promote_standby(at, &call).await.map(outcome)
+}
+
+/// Starts or polls the follower in a standby's first pod.
+pub(super) async fn follow(
+    ctx: &Ctx,
+    group: &Group,
+    promotion: Option<PromotionKind>,
+) -> Result<FollowerStatus, AdminError> {
+    let (cluster, observed) = (&group.cluster, &group.observed);
+    let address = |group| {
+        let host = cluster.name.host(&cluster.namespace, GroupId(group), 0);
+        format!("{host}:{}", ports::ADMIN)
+    };
+    let reached =
+        observe::reach(ctx, cluster, observed, 0).filter(|_| observed.report(0).is_some());
+    let (Some((admin, at)), Some(id), Some(spec)) =
+        (reached, &observed.status.cluster_id, &cluster.restore)
+    else {
+        return Err(AdminError::Unreachable {
+            endpoint: cluster.name.pod(cluster.group, 0),
+            why: "it does not respond".to_owned(),
+        });
+    };
+    let call = Follow {
+        cluster: id.clone(),
+        group: cluster.group,
+        store: spec.location.store.clone(),
+        source: spec.source.clone(),
+        followers: (0..cluster.groups).map(address).collect(),
+        promotion,
+    };
+    admin.follow(&at, &call).await
 }
 
 /// Like [`poll`], for one lost group of a running cluster, which continues its own archive.

@@ -15,6 +15,7 @@ pub mod refused;
 pub(super) mod restore;
 pub(super) mod risks;
 pub(super) mod setup;
+mod standby;
 mod tls;
 
 use flower_api::{
@@ -122,6 +123,7 @@ pub(super) fn compute_all(
         (deployed.status, deployed.reason) = (false, hold.reason);
         deployed.message.clone_from(&hold.message);
     }
+    standby::adjust(&mut wanted, all);
     let says = |type_, is| {
         wanted
             .iter()
@@ -142,6 +144,7 @@ pub(super) fn compute_all(
     if inputs.observed.app == AppView::Unmanaged {
         conditions::unset(&mut status.conditions, Type::AppDeployed);
     }
+    standby::prune(&mut status, all);
     progress::update(&mut status, cluster.generation, inputs.now);
     status
 }

@@ -108,7 +108,7 @@ impl Backup {
 #[x_kube(validation = Rule::new("!(has(self.time) && has(self.revision))")
     .message("set at most one of restore.time and restore.revision"))]
 pub struct Restore {
-    /// Where the backup is. It is only read.
+    /// Where the backup is. Only a standby's promotion writes to it.
     pub store: Store,
     /// The keys of the backup, if it is encrypted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -130,6 +130,10 @@ pub struct Restore {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<i64>", range(min = 0))]
     pub revision: Option<u64>,
+    /// Makes this a standby, which keeps following the archive until it is promoted. A promotion
+    /// writes to the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<super::standby::StandbyMode>,
 }
 
 /// What the cluster was restored from.

@@ -104,6 +104,9 @@ pub struct FlowerClusterStatus {
     /// The source, time and revision that were restored, and warnings about other archives.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,
+    /// The progress of a standby, and the revisions at which it was promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<super::standby::StandbyStatus>,
     /// Number of groups that come from a backup. Groups added later start empty.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub restored_groups: i32,

@@ -51,6 +51,7 @@ mod schedules;
 mod setup;
 mod sidecars;
 mod sources;
+mod standby;
 mod support;
 mod tls;
 mod volumes;

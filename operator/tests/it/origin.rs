@@ -39,6 +39,7 @@ fn archive(name: &str, parent: Option<&str>) -> Archive {
         }),
         last_activity_ms: Some(10),
         active: false,
+        superseded_by: None,
     }
 }
 

@@ -46,6 +46,9 @@ pub struct Archive {
     pub last_activity_ms: Option<u64>,
     /// Whether that was so recently that the cluster may still be running.
     pub active: bool,
+    /// The standby that was promoted in its place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub superseded_by: Option<ClusterId>,
 }
 
 /// The response to [`ListArchives`].
@@ -67,15 +70,17 @@ pub enum Lineage<'a> {
 }
 
 impl Archives {
-    /// The archive of a cluster that was restored from `cluster` after that had stopped. A copy
-    /// that ran beside its source supersedes nothing.
+    /// The archive of a cluster that was restored from `cluster` after that had stopped, or was
+    /// promoted in its place. A copy that ran beside its source supersedes nothing.
     pub fn successor(&self, cluster: &ClusterId) -> Option<&Archive> {
         let source = self.archives.iter().find(|one| one.cluster == *cluster)?;
         self.archives.iter().find(|one| {
             let from = one.restored_from.as_ref();
+            let is_promoted = source.superseded_by.as_ref() == Some(&one.cluster);
             one.window.is_some()
                 && from.is_some_and(|from| {
-                    from.cluster == *cluster && source.last_activity_ms <= Some(from.restored_at_ms)
+                    from.cluster == *cluster
+                        && (is_promoted || source.last_activity_ms <= Some(from.restored_at_ms))
                 })
         })
     }
@@ -127,6 +132,7 @@ mod tests {
             }),
             last_activity_ms: Some(last_ms),
             active: false,
+            superseded_by: None,
         }
     }
 
@@ -141,7 +147,12 @@ mod tests {
         let copy = archive("copy", Some(("a", 5)), 8);
         let sibling = archive("d", Some(("a", 25)), 30);
         let own = archive("own", Some(("a", 15)), 20);
+        let superseded = Archive {
+            superseded_by: Some(copy.cluster.clone()),
+            ..a.clone()
+        };
         for (archives, expected) in [
+            (vec![&superseded, &copy], "copy"),
             (vec![], "empty"),
             (vec![&own], "empty"),
             (vec![&a, &own], "a"),

@@ -77,6 +77,21 @@ pub struct Tenancy {
     pub state: State,
 }
 
+impl Tenancy {
+    /// The key of a partition's record. Those of all partitions start with the key of `""`.
+    pub fn key(name: &str) -> Vec<u8> {
+        List::Tenancies.key(name).into_vec()
+    }
+
+    /// Parses the value of a record.
+    ///
+    /// # Errors
+    /// If it is corrupt.
+    pub fn decode(bytes: &[u8]) -> Result<Self, ViewError> {
+        decode(bytes)
+    }
+}
+
 /// The state of a partition in one group. A move takes the source through `Outgoing`, `Frozen`,
 /// `Committed` and `Elsewhere`, and the destination through `Incoming` and `Active`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use flower_api::{
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Records, canary,
+    Records, Successor, canary,
     catalog::{self, Config, Reservation, Tenancy},
     quota, restore,
 };
@@ -82,6 +82,8 @@ pub enum Command {
     InheritHistories(Vec<(Partition, restore::History)>),
     /// Replace the limit on the bytes of a partition's files.
     SetFileQuota(Partition, Option<u64>),
+    /// Refuse all writes in favour of a promoted standby, or accept them again.
+    SetSuccessor(Option<Successor>),
 }
 
 /// A step in the life of a partition; see [`State`](super::catalog::State).
@@ -152,7 +154,8 @@ impl Command {
     /// The feature level that the group must reach before this command commits.
     pub(crate) fn feature_level(&self) -> FeatureLevel {
         match self {
-            Self::Identify | Self::ResetClock => FeatureLevel::BASE,
+            // A group must be able to yield while a member is down.
+            Self::Identify | Self::ResetClock | Self::SetSuccessor(_) => FeatureLevel::BASE,
             Self::SetGroups(..)
             | Self::RollOut { .. }
             | Self::Reserve(..)
@@ -301,6 +304,7 @@ pub fn execute(
         Command::EnableTenantOperations | Command::EnableWorkflows => {}
         Command::Restore(partition, id, change) => step.restore(partition, id, change)?,
         Command::StartCanary(partition, bundle) => step.start_canary(partition, bundle)?,
+        Command::SetSuccessor(successor) => step.set_successor(successor.as_ref()),
         Command::StopCanaries => step.stop_canaries()?,
         Command::SetClosed(closed) => step.set_closed(*closed)?,
         Command::Inherit(tombstones) => step.inherit(tombstones)?,

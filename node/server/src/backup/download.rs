@@ -221,14 +221,14 @@ impl Plan {
 }
 
 /// A downloaded snapshot part or log segment.
-struct Chunk {
+pub(super) struct Chunk {
     folder: Folder,
     name: String,
     object: Object,
 }
 
 impl Chunk {
-    async fn fetch(folder: &Folder, name: String) -> Result<Self> {
+    pub async fn fetch(folder: &Folder, name: String) -> Result<Self> {
         let path = folder.path(&name);
         let missing = || Damaged(format!("{path} is missing from the backup store"));
         let object = folder.get(&name).await?.ok_or_else(missing)?;
@@ -240,7 +240,7 @@ impl Chunk {
     }
 
     /// Passes each frame to `visit` on the disk thread.
-    async fn feed<S: Send + 'static>(
+    pub async fn feed<S: Send + 'static>(
         self,
         env: &Env,
         mut state: S,
@@ -264,7 +264,7 @@ impl Chunk {
     }
 }
 
-fn applied(state: &Verified) -> u64 {
+pub(super) fn applied(state: &Verified) -> u64 {
     state.applied().map_or(0, |position| position.index)
 }
 
@@ -284,7 +284,7 @@ fn stamp_if_after(record: &LogRecord, target: Target) -> Option<u64> {
     after.then_some(entry.stamp_ms)
 }
 
-fn compare(state: &Verified, live: &Point) -> Result<()> {
+pub(super) fn compare(state: &Verified, live: &Point) -> Result<()> {
     let checksum = format!("{:032x}", state.checksum());
     ensure!(
         (checksum == live.checksum || live.checksum.is_empty()) && applied(state) == live.index,

@@ -77,6 +77,7 @@ pub(super) struct State {
     pub log_error: Option<String>,
     pub maintenance_error: Option<String>,
     pub probe_error: Option<String>,
+    pub promotion_error: Option<String>,
 }
 
 impl Leader {
@@ -108,6 +109,7 @@ impl Leader {
             self.keep_maintaining(),
             self.keep_probing(),
             self.keep_surveying_keys(),
+            self.keep_watching_promotions(),
             self.keep_storing_timetable(),
             self.keep_snapshots().boxed(),
             self.keep_copying().boxed(),
@@ -167,6 +169,7 @@ impl Leader {
             &state.log_error,
             &state.maintenance_error,
             &state.probe_error,
+            &state.promotion_error,
             &state.schedules_error,
             &view.damage().map(no_snapshot),
         ];

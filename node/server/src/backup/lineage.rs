@@ -12,6 +12,7 @@ use super::{
     catalog::{self, Catalog, Document},
     format::ORIGIN,
     origin::Origin,
+    promotion::Promotions,
     store::Folder,
 };
 use crate::env::{Env, LaneId};
@@ -53,7 +54,11 @@ pub async fn read(root: &Folder, now_ms: u64) -> Result<Archives> {
 
 async fn describe(root: &Folder, cluster: ClusterId, now_ms: u64) -> Result<Archive> {
     let groups = catalog::groups(root, &cluster).await?;
+    let promotion = Promotions::of(root, &cluster).latest().await?;
     let mut archive = Archive {
+        superseded_by: promotion
+            .filter(|one| !one.cancelled)
+            .map(|one| one.standby),
         groups: groups.len() as u32,
         cluster,
         restored_from: None,

@@ -29,6 +29,8 @@ pub(crate) enum Mode {
     NewCluster,
     /// The replacement of a lost group in its own cluster.
     Rejoin,
+    /// A group of a standby, at the revision where its follower stopped.
+    Promotion,
 }
 
 impl Backups {
@@ -44,6 +46,10 @@ impl Backups {
         if (call.bootstrap.member, call.bootstrap.group) != (me.member, me.group) {
             let why = format!("this node is member {} of group {}", me.member, me.group);
             return refused(code::WRONG_MEMBER, why);
+        }
+        if mode == Mode::Promotion && !matches!(call.target, Target::Revision(_)) {
+            let why = "a promotion needs the revision at which the group's follower has stopped";
+            return refused(code::UNSAFE, why.into());
         }
         let mut current = self.restore.lock();
         if let Some((earlier, job)) = &mut *current {
@@ -90,10 +96,17 @@ impl Backups {
         let (env, consensus) = (&group.env, &group.consensus);
         // After a crash between installing and bootstrapping, only the latter remains.
         if consensus.view().installed().is_none() {
-            let mut plan = plan(env, call, mode).await?;
-            let rejoin = (mode == Mode::Rejoin).then(|| rejoin_timeline(&mut plan));
-            let rejoin = rejoin.transpose()?;
-            let ((mut state, guard), restored) = download(env, consensus, &mut plan, job).await?;
+            let mut rejoin = None;
+            let ((mut state, guard), restored) = match self.stop_following(call).await? {
+                Some(followed) => followed,
+                None => {
+                    let mut plan = plan(env, call, mode).await?;
+                    if mode == Mode::Rejoin {
+                        rejoin = Some(rejoin_timeline(&mut plan)?);
+                    }
+                    download(env, consensus, &mut plan, job).await?
+                }
+            };
             for why in &restored.warnings {
                 warn!(why, "the restore needs attention");
             }
@@ -157,6 +170,9 @@ async fn plan(env: &Env, call: &Restore, mode: Mode) -> Result<Plan> {
         return Plan::new(&root, cluster.clone(), *group, target, &*env.clock).await;
     }
     let source = catalog::find_source(&root, call.source.as_ref(), cluster).await?;
+    if mode == Mode::Promotion {
+        return Plan::new(&root, source, *group, call.target, &*env.clock).await;
+    }
     ensure!(
         call.groups <= 1 || !matches!(call.target, Target::Revision(_)),
         "each group has its own revisions; restore a cluster of several groups to a time"

@@ -189,6 +189,8 @@ impl Files {
         self.group.router.leads()
             && self.cluster.serves(&Partition::ROOT).unwrap_or(false)
             && files::are_enabled(&*self.group.consensus.view()).unwrap_or(false)
+            // A promoted standby reads this cluster's files.
+            && matches!(flower_engine::partition::Successor::of(&*self.group.consensus.view()), Ok(None))
     }
 
     /// Returns how long to wait.

@@ -35,8 +35,8 @@ use super::{
     problem::{method_not_allowed, not_found, respond, set},
 };
 use crate::{
-    cluster::rpc, env::Mono, partition::write::route::Origin, service::Components,
-    users::tokens::Api,
+    backup::standby::INSPECT_PATH, cluster::rpc, env::Mono, partition::write::route::Origin,
+    service::Components, users::tokens::Api,
 };
 use membership::{
     add_learner, bootstrap, formed, promote, recover, recovery, release_app, remove, transfer,
@@ -153,9 +153,10 @@ pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Proble
     }
     .await;
     let call = parts.uri.path();
+    let is_routine = [rpc::PATH, INSPECT_PATH, backup::path::FOLLOW].contains(&call);
     match result {
         Ok(value) => {
-            if changes && call != rpc::PATH {
+            if changes && !is_routine {
                 info!(request_id = %id, call, "done");
             }
             let body = serde_json::to_vec(&value).unwrap_or_default();
@@ -169,7 +170,7 @@ pub(super) async fn answer<T: Serialize, R: Future<Output = Result<T, Box<Proble
         Err(problem) => {
             let (code, detail) = (&problem.code, &problem.detail);
             // Groups retry their requests and log the final failure themselves.
-            if call != rpc::PATH || !problem.retryable {
+            if !is_routine || !problem.retryable {
                 warn!(request_id = %id, call, code, detail, "refused");
             }
             respond(*problem, &id)

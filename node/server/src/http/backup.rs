@@ -14,7 +14,7 @@ use super::{
     body,
 };
 use crate::{
-    backup::{Mode, lineage},
+    backup::{Mode, lineage, standby},
     group,
 };
 
@@ -29,6 +29,10 @@ pub(super) fn routes() -> Router<Front> {
         .route(path::KEPT, get(kept))
         .route(path::RESTORE, restore(Mode::NewCluster))
         .route(path::REJOIN, restore(Mode::Rejoin))
+        .route(path::FOLLOW, post(follow))
+        .route(path::PROMOTE_STANDBY, restore(Mode::Promotion))
+        .route(path::CANCEL_PROMOTION, post(cancel_promotion))
+        .route(standby::INSPECT_PATH, post(inspect_follower))
         .route(path::ARCHIVES, post(archives))
         .route(clock::PATH, post(group_clock))
 }
@@ -75,6 +79,30 @@ async fn restore(State(front): State<Front>, request: Request, mode: Mode) -> Re
         Ok(node
             .backups
             .restore(&node.group, body::json(&bytes)?, mode)?)
+    })
+    .await
+}
+
+async fn follow(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let (node, call) = (front.node()?, body::json(&bytes)?);
+        Ok(node.backups.follow(&node.group, &front.0.tokens, call)?)
+    })
+    .await
+}
+
+async fn inspect_follower(State(front): State<Front>, request: Request) -> Response {
+    answer(front, request, BODY, |front, bytes, _| async move {
+        let (node, question) = (front.node()?, body::json(&bytes)?);
+        Ok(node.backups.inspect_follower(question).await?)
+    })
+    .await
+}
+
+async fn cancel_promotion(State(front): State<Front>, request: Request) -> Response {
+    led(front, request, BODY, |node, _, _| async move {
+        node.backups.cancel_promotion().await?;
+        Ok(node.group.done())
     })
     .await
 }

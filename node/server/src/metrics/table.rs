@@ -642,6 +642,11 @@ pub const METRICS: &[Metric] = &[
         "Bytes uploaded to the backup store.",
     ),
     gauge(
+        "flower_standby_lag_seconds",
+        &[],
+        "Upper bound on the age of the oldest write of its source that a standby's group lacks.",
+    ),
+    gauge(
         "flower_tls_certificate_expiry_timestamp_seconds",
         &[],
         "Expiry of the node's certificate.",

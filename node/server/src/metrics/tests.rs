@@ -142,6 +142,7 @@ fn backup() -> flower_api::backup::BackupStatus {
         "gaps": 0, "encryption": {},
         "window": { "earliestMs": 1, "latestMs": 2, "earliestRevision": 1, "latestRevision": 2 },
         "lastSnapshot": { "atMs": 1, "revision": 1, "bytes": 1 },
+        "follower": { "lagMs": 1 },
         "lastDrill": { "atMs": 2, "revision": 2 },
     });
     serde_json::from_value(status).unwrap()

@@ -233,11 +233,13 @@ pub(super) fn add_volumes(cluster: &ValidatedCluster, pod: &mut Value) {
     }
     let restore = cluster.restore.as_ref().filter(|one| !one.automatic);
     if let Some(location) = restore.map(|one| &one.location) {
+        let read_only =
+            location.claim.is_none() || restore.is_some_and(|one| one.standby.is_none());
         // A pod cannot list one claim as two volumes.
         if location.claim.is_some() && backup.is_some_and(|one| one.claim == location.claim) {
-            mount(pod, "backup", &location.directory, true);
+            mount(pod, "backup", &location.directory, read_only);
         } else {
-            add_store(pod, "restore", location, true);
+            add_store(pod, "restore", location, read_only);
         }
         add_keys(pod, "flower-restore-keys", location);
     }

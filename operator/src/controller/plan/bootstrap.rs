@@ -4,7 +4,7 @@
 
 use flower_api::{ids::ClusterId, report::Lifecycle};
 
-use super::{Facts, Hold, Step, Verdict, copies, groups, restore};
+use super::{Facts, Hold, Step, Verdict, copies, groups, restore, standby};
 use crate::{
     conditions::Reason,
     controller::observe::{observed::NodeView, raft_view::NoLeader},
@@ -93,6 +93,9 @@ pub fn bootstrap(facts: Facts<'_>, none: &NoLeader) -> Verdict {
 fn saved_but_absent(facts: Facts<'_>, cluster: &ClusterId, group: Option<&GroupStatus>) -> Verdict {
     if group.is_some_and(|group| group.bootstrapped) {
         return lost(facts, cluster);
+    }
+    if let Some(verdict) = standby::rule(facts) {
+        return verdict;
     }
     let first = group.and_then(|group| group.first_member);
     if !facts.cluster.is_first_group() {

@@ -6,7 +6,10 @@
 
 use flower_api::{
     admin::AdminError,
-    backup::Job,
+    backup::{
+        Job,
+        standby::{FollowerStatus, PromotionKind},
+    },
     partitions::{CanaryInfo, CanaryList, Shrunk},
 };
 use k8s_openapi::jiff::Timestamp;
@@ -17,7 +20,7 @@ use super::{
     limits::Limits,
     maintenance, memory_scaling, removal, restore, schedules,
     sources::SourceKeys,
-    specs, spread,
+    specs, spread, standby,
     tasks::{self, Task},
     work::{self, Work},
 };
@@ -77,6 +80,8 @@ pub(in crate::controller) enum Request {
     StopCanaries,
     /// Start or poll a snapshot of this name in every group.
     BackUp(String),
+    /// Start or poll the follower of every group.
+    Follow(Option<PromotionKind>),
 }
 
 /// The results of the requests so far.
@@ -90,6 +95,8 @@ pub(in crate::controller) struct Responses {
     pub stop: Option<Result<(), AdminError>>,
     /// By group. An error is a reason to wait.
     pub backups: Option<Vec<Result<Job, String>>>,
+    /// By group.
+    pub followers: Option<Vec<Result<FollowerStatus, AdminError>>>,
 }
 
 /// The canaries that responded, and the error if some did not.
@@ -172,6 +179,7 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
     if !plan.is_partial {
         memory_scaling::advance(state, &mut plan);
     }
+    let standby = (!plan.is_partial).then(|| standby::advance(state, &mut plan));
     if plan.is_partial {
         plan.request = None;
         return plan;
@@ -212,9 +220,27 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
     }
     coordinate(state, &mut plan.groups);
     maintenance::report(state, &permission, &governed, &mut plan);
-    for hold in &plan.holds {
-        for group in &mut plan.groups {
-            group.plan.prefer_unexpected(hold.clone());
+    add_holds(state, standby, postponed, &mut plan);
+    plan
+}
+
+/// Gives the groups' plans the holds that concern the whole cluster.
+fn add_holds(
+    state: &ClusterState,
+    standby: Option<Hold>,
+    postponed: Option<Hold>,
+    plan: &mut ClusterPlan,
+) {
+    for GroupPlan { plan: group, .. } in &mut plan.groups {
+        if group
+            .hold
+            .as_ref()
+            .is_some_and(|hold| hold.reason == Reason::Following)
+        {
+            group.hold.clone_from(&standby);
+        }
+        for hold in &plan.holds {
+            group.prefer_unexpected(hold.clone());
         }
     }
     for hold in state.tls.clone().into_iter().chain(postponed) {
@@ -224,7 +250,6 @@ pub(in crate::controller) fn plan(state: &ClusterState) -> ClusterPlan {
         let hold = schedules::hold(planned.facts(group));
         planned.plan.also(hold.filter(|_| planned.plan.apply));
     }
-    plan
 }
 
 fn with_hash(mut spec: ValidatedCluster, group: &Group) -> (ValidatedCluster, String) {

@@ -57,6 +57,8 @@ pub(super) fn advance(
     };
     let mut saved = plan.status.rollout.take();
     let policy = state.object.spec.rollout.as_ref().and_then(|all| all.image);
+    // A standby has no members to check an image on.
+    let policy = policy.filter(|_| !super::standby::is_active(&state.groups));
     let previous = plan.status.image.clone().filter(|image| image != wanted);
     let Some((policy, previous)) = policy.zip(previous) else {
         return unchecked();

@@ -31,6 +31,11 @@ pub(crate) fn source(
         }
     };
     let id = &newest.cluster;
+    if let Some(standby) = &newest.superseded_by {
+        return unknown(format!(
+            "the standby cluster {standby} was promoted in place of cluster {id}, so this archive is outdated; recreate this FlowerCluster as a standby of that cluster. To restore the archive anyway, {BY_HAND}"
+        ));
+    }
     if newest.active {
         return Err(Hold::new(
             Reason::SourceActive,

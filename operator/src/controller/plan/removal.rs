@@ -6,6 +6,7 @@ use flower_api::{ids::GroupId, report::Lifecycle};
 use super::{
     Hold,
     cluster::{ClusterPlan, ClusterState, Request},
+    standby,
 };
 use crate::{
     conditions::Reason,
@@ -33,6 +34,15 @@ pub(super) fn advance(state: &ClusterState, plan: &mut ClusterPlan) {
         return;
     }
     let deletes = !state.removed.is_empty();
+    if standby::is_active(groups) {
+        // Its groups are empty, and registered nowhere.
+        if deletes {
+            delete(state, plan);
+        } else if is_surplus {
+            keep_first(wanted as usize, plan);
+        }
+        return;
+    }
     let has_leader = groups[0].view.as_ref().is_some_and(|view| view.formed);
     if !deletes && !needs_request(groups, wanted) {
         let blocked = plan.status.scaling.blocked.clone();
@@ -63,18 +73,21 @@ fn shrink(state: &ClusterState, plan: &mut ClusterPlan) {
         Some(Err(error)) => return wait(plan, &error.to_string()),
     };
     match (remaining(groups, kept), waiting) {
-        (Ok(remaining), _) if remaining < groups.len() => {
-            let status = &mut plan.status;
-            let first = remaining.min(status.groups.len());
-            let removed = status.groups.drain(first..).map(|one| one.group);
-            status.scaling.removed_groups = removed.collect();
-            status.restored_groups = status.restored_groups.min(remaining as i32);
-            plan.is_partial = true;
-        }
+        (Ok(remaining), _) if remaining < groups.len() => keep_first(remaining, plan),
         (Ok(_), None) => {}
         (Ok(_), Some(why)) => wait(plan, why),
         (Err(why), _) => wait(plan, &why),
     }
+}
+
+/// Records that the objects of all other groups can be deleted.
+fn keep_first(count: usize, plan: &mut ClusterPlan) {
+    let status = &mut plan.status;
+    let first = count.min(status.groups.len());
+    let removed = status.groups.drain(first..).map(|one| one.group);
+    status.scaling.removed_groups = removed.collect();
+    status.restored_groups = status.restored_groups.min(count as i32);
+    plan.is_partial = true;
 }
 
 fn wait(plan: &mut ClusterPlan, why: &str) {

@@ -2,7 +2,7 @@
 
 use flower_api::ids::{ClusterId, MemberId};
 
-use super::{Facts, Hold, Plan, Step, Verdict, rollout};
+use super::{Facts, Hold, Plan, Step, Verdict, rollout, standby};
 use crate::{
     conditions::Reason,
     controller::{observe::observed::Observed, validate::ValidatedCluster},
@@ -21,7 +21,9 @@ pub(crate) fn is_empty(cluster: &ValidatedCluster, observed: &Observed) -> bool 
 /// The next `status.restoredGroups`, from group 0. It follows the spec until that group has data.
 pub(crate) fn restored_groups(cluster: &ValidatedCluster, observed: &Observed) -> i32 {
     match &cluster.restore {
-        _ if !is_empty(cluster, observed) => observed.status.restored_groups,
+        _ if !is_empty(cluster, observed) || standby::promoted(observed).is_some() => {
+            observed.status.restored_groups
+        }
         Some(_) => cluster.groups as i32,
         None => 0,
     }
@@ -52,7 +54,8 @@ pub(super) fn or_bootstrap(facts: Facts<'_>, cluster: ClusterId, member: MemberI
         );
     }
     // A corrected Secret name or image must reach the pod first.
-    if let Some((why, pod)) = rollout::stale(facts, 0).zip(observed.pods.get(&0)) {
+    let stale = rollout::stale(facts, 0).filter(|_| !is_promoting(facts));
+    if let Some((why, pod)) = stale.zip(observed.pods.get(&0)) {
         return Verdict::Do(Step::RestartPod {
             ordinal: 0,
             uid: pod.uid.clone(),
@@ -70,6 +73,15 @@ pub(super) fn or_bootstrap(facts: Facts<'_>, cluster: ClusterId, member: MemberI
         );
     }
     Verdict::Do(Step::Restore { cluster, member })
+}
+
+/// Whether the first pod holds the state of a promoted standby, or is installing it.
+fn is_promoting(facts: Facts<'_>) -> bool {
+    let backup = facts.observed.report(0).and_then(|one| one.backup.as_ref());
+    let job = backup.and_then(|one| one.restore.as_ref());
+    standby::is_needed(facts)
+        || (standby::promoted(facts.observed).is_some()
+            && job.is_some_and(|job| job.error.is_none()))
 }
 
 /// The restore of a group that has lost all its volumes, once the user has requested it.

@@ -50,6 +50,11 @@ pub(in crate::controller) fn update(status: &mut FlowerClusterStatus, groups: &[
             }
         }
     }
+    for warning in status.standby.iter().flat_map(|one| &one.warnings) {
+        if !restore.warnings.contains(warning) {
+            restore.warnings.push(warning.clone());
+        }
+    }
     restore.groups.sort_by_key(|one| one.group);
     status.restore = (restore != RestoreStatus::default()).then_some(restore);
 }

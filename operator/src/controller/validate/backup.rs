@@ -76,6 +76,7 @@ impl Backup {
             target: Target::Latest,
             kept_snapshot: None,
             automatic: true,
+            standby: None,
         }
     }
 }
@@ -89,6 +90,7 @@ pub struct Restore {
     pub(crate) kept_snapshot: Option<String>,
     /// It comes from `spec.backup.autoRestore`, and uses the volume of the backup store.
     pub(crate) automatic: bool,
+    pub(crate) standby: Option<crate::crd::standby::StandbyMode>,
 }
 
 pub(super) fn backup(spec: &spec::Backup) -> Result<Backup, Refusal> {
@@ -142,6 +144,12 @@ pub(super) fn restore(object: &FlowerCluster) -> Result<Option<Restore>, Refusal
         .any(|group| group.bootstrapped);
     let target = match (&spec.time, spec.revision) {
         (None, None) => Target::Latest,
+        _ if spec.standby.is_some() => {
+            return refuse(
+                BackupInvalid,
+                "a standby follows the latest state; remove spec.restore.time and spec.restore.revision",
+            );
+        }
         (None, Some(revision)) if object.spec.groups == 1 || restored => {
             Target::Revision(Revision(revision))
         }
@@ -165,6 +173,7 @@ pub(super) fn restore(object: &FlowerCluster) -> Result<Option<Restore>, Refusal
         target,
         kept_snapshot: spec.kept_snapshot.clone(),
         automatic: false,
+        standby: spec.standby,
     }))
 }
 

@@ -118,6 +118,8 @@ pub struct Group {
     pub backup: BackupStatus,
     /// The response to backup and restore calls.
     pub job: Job,
+    /// The promotion in the latest request to the follower.
+    pub promotion: Option<flower_api::backup::standby::PromotionKind>,
     /// The archives in the store; `None` while it cannot be listed.
     pub archives: Option<Vec<Archive>>,
     next_member: u64,

@@ -9,7 +9,10 @@ use flower_api::{
         AddLearner, AdminApi, AdminError, Bootstrap, Deploy, Deployed, Done, Endpoint, Fence, Fork,
         OfMember, code,
     },
-    backup::{self, Archives, Job, ListArchives, Phase, Restore, Schedules, Source, TakeBackup},
+    backup::{
+        self, Archives, Job, ListArchives, Phase, Restore, Schedules, Source, TakeBackup,
+        standby::{Follow, FollowerStatus},
+    },
     capacity::{Compact, Tune},
     ids::Revision,
     partitions::{self, SetGroups},
@@ -337,6 +340,18 @@ impl AdminApi for Fake {
             },
         )
         .await
+    }
+    async fn follow(&self, at: &Endpoint, call: &Follow) -> Result<FollowerStatus, AdminError> {
+        let fake = self.group_at(at);
+        let mut group = fake.0.lock();
+        group.promotion = call.promotion;
+        let mut status = group.backup.follower.clone().unwrap_or_default();
+        status.cut.take_if(|_| call.promotion.is_none());
+        Ok(status)
+    }
+    async fn promote_standby(&self, at: &Endpoint, call: &Restore) -> Result<Job, AdminError> {
+        self.job(at, format!("install {:?}", call.target));
+        self.restore(at, call).await
     }
     async fn archives(&self, _: &Endpoint, _: &ListArchives) -> Result<Archives, AdminError> {
         let archives = self.0.lock().archives.clone();

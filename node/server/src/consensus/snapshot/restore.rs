@@ -12,7 +12,10 @@ use flower_api::{
 use flower_engine::{
     Entry, EntryKind, PatchBuilder, Space, View,
     key::meta,
-    partition::catalog::{CONFIG, Config},
+    partition::{
+        Successor,
+        catalog::{CONFIG, Config},
+    },
 };
 use flower_store::{LogPosition, LogRecord, OpenDir, Payload, Verified};
 use openraft::Snapshot;
@@ -149,6 +152,7 @@ fn recording(source: &Source) -> Result<PatchBuilder> {
         serde_json::to_vec(source)?,
     );
     patch.delete(Space::Meta, meta::REJOINED);
+    patch.delete(Space::Meta, Successor::KEY);
     Ok(patch)
 }
 

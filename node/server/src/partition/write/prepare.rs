@@ -12,6 +12,7 @@ use flower_api::{
 use flower_engine::{
     Deadline, PatchBuilder, ReadSet, Space, View, ViewError, deploy,
     key::meta,
+    partition::{self, Successor},
     receipt,
     sequencer::{Command, Drawn, Prepared, Reply},
 };
@@ -20,7 +21,7 @@ use flower_store::sabotage::{Break, is_broken};
 use crate::workers::Isolates;
 use build::Pages;
 use marks::mark;
-use mutation::mutate;
+use mutation::{earlier_outcome, mutate};
 
 mod build;
 pub(crate) mod cancel;
@@ -52,9 +53,30 @@ pub fn prepare(
     deadline: &Deadline,
 ) -> Result<Outcome, ViewError> {
     isolates.wall_ms = drawn.wall_ms;
+    let successor = Successor::of(&*view)?.filter(|_| !is_upkeep(work));
     partitions::confine(&view, work, |view| {
-        evaluate(isolates, view, work, drawn, retention_ms, deadline)
+        let Some(successor) = successor else {
+            return evaluate(isolates, view, work, drawn, retention_ms, deadline);
+        };
+        // A retry still gets the outcome of its first attempt.
+        let earlier = match work {
+            Command::Mutate(call) => earlier_outcome(&*view, call, drawn.wall_ms, retention_ms)?,
+            _ => None,
+        };
+        Ok((earlier.unwrap_or_else(|| refuse(successor.refusal())), None))
     })
+}
+
+/// Whether a superseded group still runs the command. Its successor needs none of these.
+fn is_upkeep(work: &Command) -> bool {
+    use partition::Command::{Identify, SetFirstTimeline, SetSuccessor};
+    match work {
+        Command::Mark(_) | Command::Trim { .. } => true,
+        Command::Partitions(command) => {
+            matches!(**command, SetSuccessor(_) | Identify | SetFirstTimeline(_))
+        }
+        _ => false,
+    }
 }
 
 fn evaluate(

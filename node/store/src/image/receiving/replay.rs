@@ -148,4 +148,21 @@ impl Verified {
         let found = table.get(key).map_err(failed)?;
         Ok(found.map(|value| value.value().to_vec()))
     }
+
+    /// Reads up to `limit` records of [`Space::Meta`] whose keys sort after `after`.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn meta_after(&mut self, after: &[u8], limit: usize) -> Result<Vec<[Vec<u8>; 2]>, Fatal> {
+        let txn = self.receiving.transaction().map_err(failed)?;
+        let table = txn.open_table(tables::of_space(Space::Meta));
+        let table = table.map_err(failed)?;
+        let first = [after, b"\0"].concat();
+        let records = table.range(&first[..]..).map_err(failed)?.take(limit);
+        let copies = records.map(|record| {
+            let (key, value) = record.map_err(failed)?;
+            Ok([key.value().to_vec(), value.value().to_vec()])
+        });
+        copies.collect()
+    }
 }

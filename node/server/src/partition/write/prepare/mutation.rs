@@ -91,7 +91,7 @@ fn is_repeatable(call: &Mutation) -> bool {
 }
 
 /// The response to a call whose key is not new.
-fn earlier_outcome(
+pub(super) fn earlier_outcome(
     view: &dyn View,
     call: &Mutation,
     wall_ms: u64,
