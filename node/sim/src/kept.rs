@@ -135,6 +135,27 @@ fn only_the_copy(all: &InMemory) -> InMemory {
     copy
 }
 
+/// Moves the clock on by seven days, with a write on each. Returns the revision at each midnight.
+fn pass_midnights(world: &mut World, rng: &mut StdRng) -> BTreeMap<u64, Revision> {
+    let mut expected = BTreeMap::new();
+    for days_behind in (10..17).rev() {
+        let revision = write(world, 100 - days_behind);
+        let behind_ms = days_behind * DAY_MS;
+        world.places[HOST].controls.set_wall(-(behind_ms as i64));
+        let midnight_ms = (true_ms() - behind_ms) / DAY_MS * DAY_MS;
+        expected.insert(midnight_ms, revision);
+        if rng.random() {
+            pass(world, Duration::from_millis(rng.random_range(0..2_500)));
+            world.crash(HOST, true);
+            world.start(HOST);
+        }
+        until(world, move |status| {
+            status.kept.as_ref().and_then(|kept| kept.newest_ms) == Some(midnight_ms)
+        });
+    }
+    expected
+}
+
 fn week(seed: u64) {
     let rng = &mut StdRng::seed_from_u64(seed);
     // The simulation begins on 2023-11-14, so the node's clock shows October 28.
@@ -143,25 +164,7 @@ fn week(seed: u64) {
         failures: 2,
         ..Service::HEALTHY
     });
-    let mut expected = BTreeMap::new();
-    for days_behind in (10..17).rev() {
-        let revision = write(&mut world, 100 - days_behind);
-        let behind_ms = days_behind * DAY_MS;
-        world.places[HOST].controls.set_wall(-(behind_ms as i64));
-        let midnight_ms = (true_ms() - behind_ms) / DAY_MS * DAY_MS;
-        expected.insert(midnight_ms, revision);
-        if rng.random() {
-            pass(
-                &mut world,
-                Duration::from_millis(rng.random_range(0..2_500)),
-            );
-            world.crash(HOST, true);
-            world.start(HOST);
-        }
-        until(&mut world, move |status| {
-            status.kept.as_ref().and_then(|kept| kept.newest_ms) == Some(midnight_ms)
-        });
-    }
+    let expected = pass_midnights(&mut world, rng);
     bucket.set_service(Service::HEALTHY);
     pass(&mut world, RETENTION + Duration::from_secs(10));
     let status = until(&mut world, is_copied);

@@ -56,6 +56,42 @@ fn kept_names(node: &Node) -> Vec<Value> {
     kept.iter().map(|one| one["name"].clone()).collect()
 }
 
+/// Also pins the state of `audit`, at `at_ms`, as `case-7`.
+fn bad_requests_leave_the_pin_alone(node: &Node, at_ms: u64) {
+    for (name, at, period, reason) in [
+        ("audit", time(now_ms()), "1y", "exists already"),
+        ("2026-03-01", time(at_ms), "1y", "dates are the names"),
+        (
+            "late",
+            time(at_ms + 1),
+            "1y",
+            "outside the recoverable window",
+        ),
+        ("early", time(now_ms() + 3_600_000), "1y", "in the future"),
+        ("over", time(at_ms), "1s", "would have ended"),
+    ] {
+        refused(
+            node,
+            &["backup", "pin", name, "--time", &at, "--for", period],
+            reason,
+        );
+    }
+    refused(
+        node,
+        &["backup", "release", "other"],
+        "no kept snapshot is named",
+    );
+    run(node, &["backup", "pin", "audit", "--for", "1s"]);
+    pin(node, "case-7", &["--time", &time(at_ms)]);
+    let pins = run(node, &["backup", "kept"])[0]["pins"].take();
+    assert!(
+        [0, 1]
+            .iter()
+            .all(|n| pins[n]["untilMs"] == at_ms + 366 * 86_400_000),
+        "{pins}"
+    );
+}
+
 #[test]
 fn a_pin_outlasts_the_window_until_it_is_released() {
     let fixture = Fixture::new();
@@ -97,38 +133,7 @@ fn a_pin_outlasts_the_window_until_it_is_released() {
         json!(now.encryption.unwrap().keys)
     );
 
-    for (name, at, period, reason) in [
-        ("audit", time(now_ms()), "1y", "exists already"),
-        ("2026-03-01", time(at_ms), "1y", "dates are the names"),
-        (
-            "late",
-            time(at_ms + 1),
-            "1y",
-            "outside the recoverable window",
-        ),
-        ("early", time(now_ms() + 3_600_000), "1y", "in the future"),
-        ("over", time(at_ms), "1s", "would have ended"),
-    ] {
-        refused(
-            &node,
-            &["backup", "pin", name, "--time", &at, "--for", period],
-            reason,
-        );
-    }
-    refused(
-        &node,
-        &["backup", "release", "other"],
-        "no kept snapshot is named",
-    );
-    run(&node, &["backup", "pin", "audit", "--for", "1s"]);
-    pin(&node, "case-7", &["--time", &time(at_ms)]);
-    let pins = run(&node, &["backup", "kept"])[0]["pins"].take();
-    assert!(
-        [0, 1]
-            .iter()
-            .all(|n| pins[n]["untilMs"] == at_ms + 366 * 86_400_000),
-        "{pins}"
-    );
+    bad_requests_leave_the_pin_alone(&node, at_ms);
 
     // The control shows that the leader has looked for expired snapshots.
     pin(&node, "control", &[]);
@@ -272,6 +277,10 @@ fn a_pin_during_moves_restores_every_partition_once() {
         );
     }
 
+    one_partition_is_restored(&fixture, &source[0], at_ms);
+}
+
+fn one_partition_is_restored(fixture: &Fixture, source: &Node, at_ms: u64) {
     let export = [
         "restore",
         "--kept",
@@ -283,7 +292,7 @@ fn a_pin_during_moves_restores_every_partition_once() {
     common::json(&fixture.with_store(&[&export[..], &[&fixture.path("mover")]].concat(), &[]));
     let at = time(at_ms);
     run(
-        &source[0],
+        source,
         &[
             "partition",
             "restore",
@@ -294,5 +303,5 @@ fn a_pin_during_moves_restores_every_partition_once() {
             "acme",
         ],
     );
-    assert_eq!(call_in(&source[0], "acme/q/count", &none, None), 1);
+    assert_eq!(call_in(source, "acme/q/count", &json!({}), None), 1);
 }

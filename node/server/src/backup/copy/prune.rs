@@ -211,7 +211,14 @@ impl Pruner {
             }
             self.delete_kept(folder, id).await?;
         }
-        for id in found.partial.iter().filter(|id| found.get(**id).is_none()) {
+        for id in &found.partial {
+            // No node can remove the marker, with which a lost record would pass for an abandoned copy.
+            if found.get(*id).is_some() {
+                if !self.rules.dry_run {
+                    folder.delete_document(*id, PARTIAL).await?;
+                }
+                continue;
+            }
             let marked_ms = folder
                 .index
                 .modified_ms(&document_name(*id, PARTIAL))

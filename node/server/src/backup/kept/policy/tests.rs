@@ -1,8 +1,9 @@
 use flower_api::backup::kept::{MAX_PIN_MS, Pin, parse_period};
+use flower_store::fuzz::{another_leaf, fuzz, json_depth};
 use rand::{Rng, SeedableRng, rngs::StdRng};
 
 use super::*;
-use crate::backup::kept::index::Record;
+use crate::backup::{format, kept::index::Record};
 
 /// 2026-01-01.
 const START_MS: u64 = 20_454 * DAY_MS;
@@ -202,4 +203,18 @@ fn periods_have_one_unit_and_a_limit() {
     ] {
         assert!(parse_period(bad).is_err(), "{bad}");
     }
+}
+
+#[test]
+fn fuzz_records_and_pins() {
+    let record = entry(START_MS, Some(policy(30, 12, 7))).record;
+    let document = (record, pin("audit", START_MS, false));
+    let valid = [format::encode(&document).unwrap()];
+    let mend = |bytes: &mut Vec<u8>| another_leaf(&valid, bytes);
+    let tally = fuzz(1, &valid, 2_000, mend, |bytes| {
+        let decoded = format::decode::<(Option<Record>, Pin)>(bytes);
+        assert!(decoded.iter().all(|decoded| *decoded == document));
+        json_depth(bytes, &decoded)
+    });
+    tally.must_be_deep();
 }
