@@ -150,8 +150,13 @@ fn documented_metrics() -> Result<BTreeSet<String>> {
         .skip(1)
         .step_by(2)
         .map(|name| name.split('{').next().unwrap_or_default());
-    // These appear only after a snapshot transfer or many reads.
-    let optional = ["flower_image_bytes", "flower_recommended_memory_bytes"];
+    // These appear only after a snapshot transfer or many reads, with encryption, or in a standby.
+    let optional = [
+        "flower_image_bytes",
+        "flower_recommended_memory_bytes",
+        "flower_backup_keys_missing",
+        "flower_standby_lag_seconds",
+    ];
     let names: BTreeSet<_> = quoted
         .filter(|name| name.starts_with("flower_") && !optional.contains(name))
         .map(str::to_owned)

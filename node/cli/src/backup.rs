@@ -103,13 +103,6 @@ pub(super) async fn backup(args: BackupArgs, output: Output) -> Result<(), Failu
     Ok(())
 }
 
-/// Repeats a request until its job has ended.
-async fn complete<F: Future<Output = Result<Job, AdminError>>>(
-    label: &'static str,
-    request: impl Fn() -> F,
-) -> Result<Job, Failure> {
-    let mut job = request().await?;
-    let bar = progress::bytes(label, 0);
 async fn cancel_promotion(target: &AdminTarget, output: Output) -> Result<(), Failure> {
     let (client, at) = target.client()?;
     let request = AdminRequest::post(flower_api::backup::path::CANCEL_PROMOTION, Patience::Long);
@@ -121,17 +114,13 @@ async fn cancel_promotion(target: &AdminTarget, output: Output) -> Result<(), Fa
     Ok(())
 }
 
-async fn complete(target: &AdminTarget, call: &TakeBackup) -> Result<Job, Failure> {
-    let (client, at) = target.client()?;
-    let mut job = client.backup(&at, call).await?;
-    let bar = progress::bytes(
-        if call.verify {
-            "Verifying"
-        } else {
-            "Uploading"
-        },
-        0,
-    );
+/// Repeats a request until its job has ended.
+async fn complete<F: Future<Output = Result<Job, AdminError>>>(
+    label: &'static str,
+    request: impl Fn() -> F,
+) -> Result<Job, Failure> {
+    let mut job = request().await?;
+    let bar = progress::bytes(label, 0);
     let mut last_response = Instant::now();
     while job.phase == Phase::Running {
         bar.set_length(job.total_bytes.max(1));

@@ -161,10 +161,10 @@ pub(super) fn restore(object: &FlowerCluster) -> Result<Option<Restore>, Refusal
             );
         }
     };
-    if spec.kept_snapshot.is_some() && target != Target::Latest {
+    if spec.kept_snapshot.is_some() && (target != Target::Latest || spec.standby.is_some()) {
         return refuse(
             BackupInvalid,
-            "spec.restore.keptSnapshot cannot be combined with a time or a revision",
+            "spec.restore.keptSnapshot cannot be combined with a time, a revision or standby",
         );
     }
     Ok(Some(Restore {
