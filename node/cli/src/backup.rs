@@ -57,7 +57,7 @@ enum Action {
     Prune(prune::PruneArgs),
     /// Check a file of encryption keys, and show the id of each key.
     Keys(keys::KeysArgs),
-    /// Accept mutations again after the promotion of a standby. Delete that cluster first.
+    /// Accept mutations again after the promotion of a standby. Delete the standby first.
     CancelPromotion(AdminTarget),
 }
 

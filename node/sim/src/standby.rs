@@ -357,6 +357,7 @@ impl Run {
                     store: follow.store,
                     source: follow.source,
                     target: Target::Revision(revision),
+                    kept_snapshot: None,
                     groups: 2,
                 };
                 let at = endpoint(host);

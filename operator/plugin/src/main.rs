@@ -65,13 +65,8 @@ async fn run(
         Cluster::find(&kubectl, name).await
     };
     let delegate = async |verb: &str, name: &str, args: &[String]| {
-        delegate::run(
-            &Cluster::find(&kubectl, name).await?,
-            pod.as_deref(),
-            verb,
-            args,
-        )
-        .await
+        let cluster = Cluster::find(&kubectl, name).await?;
+        delegate::run(&cluster, pod.as_deref(), verb, args).await
     };
     let mut exit = ExitCode::SUCCESS;
     let result = match command {
