@@ -3076,8 +3076,16 @@ spec:
                     minimum: 0.0
                     nullable: true
                     type: integer
+                  standby:
+                    description: The wanted state of a standby.
+                    enum:
+                    - Follow
+                    - Promote
+                    - ForcePromote
+                    nullable: true
+                    type: string
                   store:
-                    description: Where the backup is. It is only read.
+                    description: Where the backup is. Only a standby's promotion writes to it.
                     properties:
                       claimName:
                         description: For a `file://` URL, a claim that all pods can mount.
@@ -4201,6 +4209,69 @@ spec:
                 required:
                 - percent
                 - pod
+                type: object
+              standby:
+                description: The progress of a standby, and the revisions at which it was promoted.
+                nullable: true
+                properties:
+                  groups:
+                    description: The groups that have caught up with the archive.
+                    items:
+                      description: The progress of one group of a standby.
+                      properties:
+                        group:
+                          description: Group number.
+                          format: int32
+                          minimum: 0.0
+                          type: integer
+                          maximum: 2147483647
+                        lagSeconds:
+                          description: The age of `time`. It reaches a minute while the source is idle.
+                          format: int64
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
+                        revision:
+                          description: The last revision of the source that it has.
+                          format: int64
+                          minimum: 0.0
+                          type: integer
+                        time:
+                          description: It has every write that the source acknowledged before this time.
+                          nullable: true
+                          type: string
+                        verifiedRevision:
+                          description: The last revision at which its checksum matched the source's.
+                          format: int64
+                          minimum: 0.0
+                          nullable: true
+                          type: integer
+                      required:
+                      - group
+                      - revision
+                      type: object
+                    type: array
+                  observedAt:
+                    description: When `groups` was read. It is updated about once a minute.
+                    nullable: true
+                    type: string
+                  phase:
+                    default: Following
+                    description: Following, Promoting or Promoted.
+                    enum:
+                    - Following
+                    - Promoting
+                    - Promoted
+                    type: string
+                  source:
+                    description: ID of the source cluster.
+                    nullable: true
+                    type: string
+                  warnings:
+                    description: The consequences of a forced promotion that need attention.
+                    items:
+                      type: string
+                    type: array
                 type: object
               storage:
                 description: Capacity of the smallest bound volume claim.

@@ -6390,11 +6390,15 @@ spec:
     - name: flower
       rules:
         - alert: FlowerNoLeader
-          # The operator's gauge covers the case in which no member can be scraped.
+          # The operator's gauge covers the case in which no member can be scraped. A standby has no leader.
           expr: |
-            max by (namespace, flower_cluster, flower_group) (flower_is_leader) == 0
-            or
-            min by (namespace, flower_cluster, flower_group) (flower_operator_group_quorum_margin) < 0
+            (
+              max by (namespace, flower_cluster, flower_group) (flower_is_leader) == 0
+              or
+              min by (namespace, flower_cluster, flower_group) (flower_operator_group_quorum_margin) < 0
+            )
+            unless on (namespace, flower_cluster)
+            (flower_operator_cluster_condition{condition="Following"} or flower_standby_lag_seconds)
           for: 30s
           labels:
             severity: critical
@@ -6615,6 +6619,18 @@ spec:
             summary: The second backup store of {{ $labels.namespace }}/{{ $labels.flower_cluster }} is behind
             description: Recent writes can be restored only from the first store.
             runbook_url: https://flowerdb.dev/docs/runbooks/FlowerBackupCopyFailing.md
+        - alert: FlowerStandbyBehind
+          expr: |
+            max by (namespace, flower_cluster) (flower_standby_lag_seconds) > 180
+            or
+            max by (namespace, flower_cluster) (flower_operator_cluster_condition{condition="Following", reason!~"Hibernated|Paused"}) == 0
+          for: 5m
+          labels:
+            severity: critical
+          annotations:
+            summary: The standby {{ $labels.namespace }}/{{ $labels.flower_cluster }} is not keeping up
+            description: A promotion would lose recent writes, or cannot proceed. The condition Following says why.
+            runbook_url: https://flowerdb.dev/docs/runbooks/FlowerStandbyBehind.md
         - alert: FlowerClockSkewed
           expr: max by (namespace, flower_cluster, flower_group, pod) (flower_clock_skew_seconds) > 5
           for: 5m

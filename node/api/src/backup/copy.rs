@@ -8,8 +8,8 @@ use super::{Provider, Store};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CopyStatus {
-    /// Upper bound on the age of the oldest write that only the first store can restore; 0 if there
-    /// is none.
+    /// Upper bound on the age of the oldest write that only the first store can restore; 0 if the
+    /// copy is up to date.
     pub lag_ms: u64,
     /// The latest time that the copy can restore.
     #[serde(skip_serializing_if = "Option::is_none")]

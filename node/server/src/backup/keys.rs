@@ -16,7 +16,7 @@ use crate::env::{LaneId, Mono};
 /// The probe intervals after which the keys of finished timelines are listed again.
 const SURVEY_PROBES: u32 = 30;
 
-/// What a leader knows about keys.
+/// A leader's encryption state.
 #[derive(Default)]
 pub(super) struct Keys {
     /// The contents of the key file; empty without a valid one.

@@ -58,7 +58,7 @@ struct Search<'a> {
     stores: Vec<(Option<&'a str>, Result<Folder, String>)>,
 }
 
-/// What the archives of one cluster have shown, short of the partition.
+/// The findings in one cluster's archives when they lack the partition.
 #[derive(Default)]
 struct Findings {
     /// The groups that did not hold it.

@@ -4,7 +4,7 @@ use flower_api::backup::{Store, kept::KeepPolicy};
 
 use super::{backup, value::Reader};
 
-/// What happens to an archive beyond the recovery window.
+/// The settings for an archive beyond the recovery window.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ArchiveOptions {
     pub keep: KeepPolicy,

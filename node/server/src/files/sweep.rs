@@ -37,7 +37,7 @@ const FINISHED: &str = "finished";
 const STARTED: &str = "started";
 const MARKS: &str = "marks";
 
-/// What a sweep has read before its first decision.
+/// The inputs that a sweep reads before its first decision.
 pub(super) struct Basis {
     sweep: Sweep,
     kept: KeptFiles,

@@ -31,7 +31,7 @@ const CONCURRENT_BYTES: u64 = 8 * MIB;
 /// Names that one listing keeps.
 const LISTED_SEGMENTS: usize = 20_000;
 
-/// What the first store says of a timeline.
+/// The documents of a timeline in the first store.
 pub(super) struct Source {
     head: Head,
     clock: ClockRecord,

@@ -21,7 +21,7 @@ use crate::backup::{
 /// The least age at which a kept snapshot that was copied in part is deleted.
 const ABANDONED_MS: u64 = 86_400_000;
 
-/// What pruning keeps.
+/// The retention policy of a pruning run.
 #[derive(Debug, Clone, Copy)]
 pub struct Rules {
     /// How far back from the copy's last write a restore can go, in milliseconds.
@@ -33,7 +33,7 @@ pub struct Rules {
     pub dry_run: bool,
 }
 
-/// What was deleted from the copy of one cluster.
+/// The deletions from the copy of one cluster.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pruned {
@@ -49,7 +49,7 @@ pub struct Pruned {
     pub bytes: u64,
 }
 
-/// What is left of one group's archive.
+/// The remainder of one group's archive.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PrunedGroup {

@@ -24,7 +24,7 @@ use crate::{
 /// How often kept snapshots and earlier timelines are compared while nothing changes.
 const RECHECK: Duration = Duration::from_secs(3_600);
 
-/// What the loop remembers within a term.
+/// The state of the loop within a term.
 #[derive(Default)]
 pub(super) struct History {
     /// The keeper's version and the number of claims at the last full comparison.

@@ -26,7 +26,7 @@ impl Step {
     }
 }
 
-/// What the first store has of a timeline. Both lists are oldest first.
+/// The objects of a timeline in the first store. Both lists are oldest first.
 pub(super) struct Available<'a> {
     pub runs: &'a [Run],
     pub snapshots: &'a [Point],

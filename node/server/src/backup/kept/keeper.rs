@@ -58,7 +58,7 @@ impl Keeper {
     }
 }
 
-/// What the loop remembers within a term.
+/// The state of the loop within a term.
 #[derive(Default)]
 struct History {
     /// The midnights whose snapshot could not be made.
