@@ -110,7 +110,7 @@ pub async fn templates(paths: &Paths) -> Result<String> {
             if let Some(values) = &values {
                 args.extend(["--values", values]);
             }
-            let text = helm(paths, &args).await?;
+            let text = abridged(helm(paths, &args).await?)?;
             golden(
                 &folder.join(format!("{}.yaml", case.map_or("default", String::as_str))),
                 &text,
@@ -119,6 +119,26 @@ pub async fn templates(paths: &Paths) -> Result<String> {
         }
     }
     Ok(format!("{count} renderings"))
+}
+
+/// Replaces exact copies of the CRDs and the dashboards, which have checks of their own, with the
+/// names of their files.
+fn abridged(mut rendering: String) -> Result<String> {
+    let mut sources = vec![(
+        root().join("charts/flower-crds/templates/flowerclusters.yaml"),
+        "",
+    )];
+    for entry in std::fs::read_dir(root().join("charts/flower-operator/dashboards"))? {
+        sources.push((entry?.path(), "    "));
+    }
+    for (file, indent) in sources {
+        let name = file.file_name().unwrap_or_default().display();
+        for (index, document) in std::fs::read_to_string(&file)?.split("\n---\n").enumerate() {
+            let copy = document.trim().replace('\n', &format!("\n{indent}"));
+            rendering = rendering.replace(&copy, &format!("# {name}, document {}", index + 1));
+        }
+    }
+    Ok(rendering)
 }
 
 /// Runs the alert rules' unit tests on the chart's rendered rules.
