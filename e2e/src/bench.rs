@@ -12,7 +12,7 @@ use crate::programs;
 use crate::progress::step;
 use crate::run::{run, show};
 
-const NAMES: [&str; 20] = [
+const NAMES: [&str; 21] = [
     "notes",
     "latency",
     "table",
@@ -32,6 +32,7 @@ const NAMES: [&str; 20] = [
     "search",
     "traceparent",
     "scale",
+    "soak",
     "budgets",
 ];
 
@@ -41,7 +42,7 @@ pub const NODE: &str = "-p flower-node -p flower-operator --bin flower";
 /// Benchmark selection.
 #[derive(clap::Args)]
 pub struct Options {
-    /// The benchmark to run [default: all except scale and budgets]
+    /// The benchmark to run [default: all except scale, soak and budgets]
     #[arg(value_parser = NAMES)]
     name: Option<String>,
     /// Use small data sets and one short round
@@ -109,7 +110,7 @@ async fn prepare(options: &Options) -> Result<Command> {
     if options.wants("density") && !on_path("redis-server") && on_path("apt-get") {
         install("redis-server").await?;
     }
-    if options.wants("allocator") {
+    if options.wants("allocator") && (options.name.is_some() || !options.publish) {
         let system = build_plain("flower-system", "--no-default-features").await?;
         let mimalloc = build_plain("flower-mimalloc", "--features flower-node/mimalloc").await?;
         command.arg("--flower-system-allocator").arg(system);

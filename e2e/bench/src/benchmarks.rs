@@ -13,6 +13,7 @@ mod partitions;
 mod pgbench;
 mod scale;
 mod search;
+mod soak;
 pub mod table;
 mod tls;
 mod totals;
@@ -23,6 +24,7 @@ mod watches;
 use anyhow::Result;
 use clap::ValueEnum;
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::garden;
 use crate::host::{process::Process, usage};
@@ -73,17 +75,34 @@ pub enum Name {
     Traceparent,
     /// 500,000 and 5,000,000 orders under a 512 MiB limit; runs only when named
     Scale,
+    /// Memory, open files and disk space over 30 minutes of mixed load; runs only when named
+    Soak,
     /// Check the counts in budgets.json; needs the count-allocations feature
     Budgets,
 }
 
 impl Name {
-    /// The benchmarks that run by default and are published.
+    /// The benchmarks that run by default.
     pub fn defaults() -> impl Iterator<Item = Self> {
         Self::value_variants()
             .iter()
             .copied()
-            .filter(|name| !matches!(name, Self::Budgets | Self::Scale))
+            .filter(|name| !matches!(name, Self::Budgets | Self::Scale | Self::Soak))
+    }
+
+    /// Whether the performance page shows its results.
+    pub fn is_published(self) -> bool {
+        use Name::{Allocator, Budgets, History, Totals, Traceparent, Upkeep, Watches};
+        ![
+            Allocator,
+            Budgets,
+            History,
+            Totals,
+            Traceparent,
+            Upkeep,
+            Watches,
+        ]
+        .contains(&self)
     }
 
     /// Compares this benchmark's measurements with its targets.
@@ -106,6 +125,7 @@ impl Name {
             Self::Search => search::checks(all),
             Self::Traceparent => traceparent::checks(all),
             Self::Scale => scale::checks(all),
+            Self::Soak => soak::checks(all),
             Self::Watches => watches::checks(all),
             Self::Allocator => Vec::new(),
         })
@@ -136,6 +156,7 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         Name::Search => search::run(options, &mut samples).await?,
         Name::Traceparent => traceparent::run(options, &mut samples).await?,
         Name::Scale => scale::run(options, &mut samples).await?,
+        Name::Soak => soak::run(options, &mut samples).await?,
         Name::Budgets => budgets::run(options, &mut samples).await?,
     }
     let measurements = samples.summarize();
@@ -155,11 +176,25 @@ pub async fn run(name: Name, options: &Options) -> Result<Report> {
         command: options.command(name),
         date: jiff::Timestamp::now().strftime("%F").to_string(),
         machine: crate::host::describe(),
+        build: build(options)?,
         versions,
         checks: name.checks(&measurements)?,
         measurements,
         garden,
     })
+}
+
+/// Identifies the measured binary.
+fn build(options: &Options) -> Result<String> {
+    if !options.target.url.is_empty() {
+        return Ok(String::new());
+    }
+    let hash = Sha256::digest(std::fs::read(options.flower()?)?);
+    Ok(hash[..6]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect::<Vec<_>>()
+        .concat())
 }
 
 /// The current and the highest resident memory of a server.

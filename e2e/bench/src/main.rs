@@ -58,7 +58,7 @@ async fn run(options: &Options) -> Result<()> {
     rlimit::increase_nofile_limit(u64::MAX)?;
     let mut names = options.names.clone();
     if names.is_empty() {
-        names.extend(Name::defaults());
+        names.extend(Name::defaults().filter(|name| name.is_published() || !options.publish));
     }
     ensure!(
         options.target.url.is_empty() || names == [Name::Garden],

@@ -15,7 +15,7 @@ use crate::systems::System;
 #[derive(Clone, Parser)]
 #[command(version, args_override_self = true)]
 pub struct Options {
-    /// Benchmarks to run [default: all except scale and budgets]
+    /// Benchmarks to run [default: all except scale, soak and budgets]
     pub names: Vec<Name>,
     /// Use small data sets and one short round
     #[arg(long)]
@@ -26,10 +26,10 @@ pub struct Options {
     /// Format of the results; progress goes to standard error
     #[arg(long, default_value = "table")]
     pub output: Output,
-    /// Record the results in docs/benchmarks, and update its pages
+    /// Rewrite the performance page with these results, and earlier ones of the same build and machine
     #[arg(long, conflicts_with_all = ["quick", "rows", "systems", "protocols"])]
     pub publish: bool,
-    /// Only regenerate the pages in docs/benchmarks from the recorded results
+    /// Only rewrite the performance page from the recorded results
     #[arg(long, exclusive = true)]
     pub render: bool,
     /// Rows of the table benchmark, separated by commas [default: all]

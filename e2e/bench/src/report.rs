@@ -30,6 +30,9 @@ pub struct Report {
     pub date: String,
     /// The hardware and kernel.
     pub machine: String,
+    /// The start of the SHA-256 hash of the `flower` binary; empty for an existing cluster.
+    #[serde(default)]
+    pub build: String,
     /// The measured programs.
     pub versions: Vec<String>,
     /// The figures.

@@ -1,5 +1,4 @@
-//! Generates `docs/benchmarks/footprint.md` from recorded runs, and states whether each goal is
-//! met.
+//! Generates a Markdown report from recorded runs, and states whether each goal is met.
 
 use std::fmt::Write as _;
 

@@ -16,7 +16,6 @@ fn the_footprint_of_ten_thousand_orders_is_unchanged() {
     assert_eq!(
         (sizes, work),
         expected,
-        "the stored data has changed; if that is intended, update footprint.expected.json and \
-         docs/benchmarks/footprint.md"
+        "the stored data has changed; if that is intended, update footprint.expected.json"
     );
 }

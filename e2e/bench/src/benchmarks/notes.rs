@@ -144,6 +144,32 @@ pub fn checks(all: &[Measurement]) -> Vec<Check> {
     checks
 }
 
+/// Compares each row's rate, or its 99th percentile of write latency, with PostgreSQL's.
+pub fn parity(all: &[Measurement]) -> Vec<Check> {
+    let compare = |Row { case, workload, .. }: &Row| {
+        let figures =
+            |metric| SYSTEMS.map(|system| find_labelled(all, case, system.name(), metric));
+        let (check, peer) = match workload {
+            Workload::Closed(..) => {
+                let [flower, peer] = figures(Metric::CallsPerSecond);
+                (
+                    Check::at_least(&format!("{case}: calls/s"), flower, 1.0),
+                    peer,
+                )
+            }
+            Workload::Open(_) => {
+                let [flower, peer] = figures(Metric::WriteP99Ms);
+                (
+                    Check::at_most(&format!("{case}: write p99"), flower, 1.0),
+                    peer,
+                )
+            }
+        };
+        check.times(System::Postgres.name(), peer)
+    };
+    ROWS.iter().map(compare).collect()
+}
+
 /// The headline table, with one column per system.
 pub fn comparison(all: &[Measurement]) -> String {
     let line = |title: String, cells: [String; 2]| [title].into_iter().chain(cells).collect();

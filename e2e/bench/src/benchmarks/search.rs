@@ -5,7 +5,6 @@ mod corpus;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use http::Method;
 use serde_json::json;
 
 use crate::host::usage;
@@ -115,8 +114,7 @@ impl Client {
             let session = postgres::Session::with_statements(port, &[("top", TOP)]).await?;
             return Ok(Self::Postgres(session));
         }
-        let headers = [flower::JSON, ("flower-read", "local")];
-        let route = Route::new(Method::POST, "/v1/p/_/q/top", &headers);
+        let route = flower::query_route("top", "local");
         let http = Http::connect(port, Protocol::Http1).await?;
         Ok(Self::Flower(http, Box::new(route)))
     }

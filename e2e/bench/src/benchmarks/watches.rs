@@ -6,14 +6,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 use bytes::BytesMut;
 use h2::RecvStream;
-use http::Method;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::host::{TIMEOUT, cgroup::Cgroup, usage};
-use crate::http::{Protocol, Route, http2, metrics::Metrics, socket::Socket};
+use crate::http::{Protocol, http2, metrics::Metrics, socket::Socket};
 use crate::load::Latencies;
 use crate::options::Options;
 use crate::report::{Measurement, Metric, Samples, Values, number, targets::Check};
@@ -155,11 +154,7 @@ struct Watches {
 impl Watches {
     /// Opens `count` watches spread over `keys` keys, and checks their initial results.
     async fn open(port: u16, count: u32, keys: u32) -> Result<Self> {
-        let route = Route::new(
-            Method::POST,
-            "/v1/p/_/watch",
-            &[("content-type", "application/json")],
-        );
+        let route = flower::post_route("_", "watch", None);
         let (sender, deliveries) = mpsc::unbounded_channel();
         let mut watches = Self {
             count,

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
-use http::{Method, StatusCode};
+use http::StatusCode;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -59,15 +59,6 @@ impl std::fmt::Display for Reply {
             String::from_utf8_lossy(&self.body)
         )
     }
-}
-
-/// A route with a bearer token and a read class, if given.
-pub fn route(method: Method, path: &str, token: Option<&str>, read: Option<&str>) -> Route {
-    let bearer = token.map(|token| format!("Bearer {}", token.trim()));
-    let mut headers = vec![("content-type", "application/json")];
-    headers.extend(bearer.as_deref().map(|bearer| ("authorization", bearer)));
-    headers.extend(read.map(|class| ("flower-read", class)));
-    Route::new(method, path, &headers)
 }
 
 /// One logical call. All its attempts are identical.

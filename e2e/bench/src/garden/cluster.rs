@@ -7,13 +7,16 @@ use http::Method;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::client::{Client, Request, route};
+use super::client::{Client, Request};
 use super::settings::{Routing, Settings, Target};
 use super::tenant::Tenant;
 use crate::host::TIMEOUT;
 use crate::http::endpoint::Endpoint;
 use crate::options::Options;
-use crate::systems::{Group, flower::Setup};
+use crate::systems::{
+    Group,
+    flower::{Setup, route},
+};
 
 /// Each node gets one connection for this many customers of its group.
 pub const CUSTOMERS_PER_CONNECTION: usize = 64;

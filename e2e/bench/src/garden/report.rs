@@ -1,16 +1,12 @@
-//! The JSON, HTML and Markdown forms of the results.
+//! The JSON and HTML forms of the results.
 
 mod html;
 mod sections;
 
-use std::path::Path;
-
 use anyhow::{Context, Result};
 
 use super::settings::Target;
-use crate::report::{Report, page, tables};
-
-const PAGE: &str = "garden.md";
+use crate::report::Report;
 
 /// Writes the files named by `--json` and `--html`.
 pub fn write(report: &Report, target: &Target) -> Result<()> {
@@ -36,27 +32,4 @@ fn documents(report: &Report) -> Result<[String; 2]> {
         serde_json::to_string_pretty(report)? + "\n",
         html::render(report, garden),
     ])
-}
-
-/// Updates the results on the garden page in `directory`.
-pub fn publish(directory: &Path, report: &Report) -> Result<()> {
-    let mut text = page::section(report);
-    let main = report.garden.iter().map(|garden| &garden.main);
-    let details = main.flat_map(|run| {
-        [
-            sections::latency(run),
-            sections::recovery(run),
-            sections::audits(run),
-        ]
-    });
-    for section in details
-        .chain([sections::sizing(report)])
-        .filter(sections::Section::has_rows)
-    {
-        let table = tables::table(&section.rows, section.text_columns);
-        text += &format!("### {}\n\n{}\n\n{table}", section.title, section.note);
-    }
-    let mut markdown = page::read(directory, PAGE)?;
-    page::replace(&mut markdown, "garden", &text)?;
-    page::write(directory, PAGE, &markdown)
 }

@@ -7,11 +7,11 @@ use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
 
 use super::audit::{Ledger, Order, Stored};
-use super::client::{Client, Request, route};
+use super::client::{Client, Request};
 use super::settings::Settings;
 use crate::http::Route;
 use crate::options::spelling;
-use crate::systems::flower;
+use crate::systems::flower::{self, route};
 
 /// A tenant.
 pub struct Tenant {

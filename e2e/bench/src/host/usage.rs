@@ -166,6 +166,11 @@ pub fn status_mib(process: &Process, name: &str) -> Result<f64> {
     Ok(kib.with_context(|| format!("no {name} in the process status"))? / 1024.0)
 }
 
+/// The number of a process's file descriptors.
+pub fn open_files(process: &Process) -> Result<f64> {
+    Ok(std::fs::read_dir(format!("/proc/{}/fd", process.id()))?.count() as f64)
+}
+
 /// Resident MiB of a server. Pages that it shares with its children count once.
 pub fn resident_mib(process: &Process) -> Result<f64> {
     let pids = with_children(std::slice::from_ref(process));

@@ -52,6 +52,8 @@ pub enum Metric {
     LimitMib,
     /// Size of a node's files, or of a snapshot.
     DataMib,
+    /// File descriptors of one node.
+    OpenFiles,
     /// Bytes of keys and values written.
     LogicalBytesPerCall,
     /// Bytes written to the block device.
@@ -109,6 +111,7 @@ impl Metric {
             Self::PeakMib => "Peak MiB",
             Self::LimitMib => "Limit MiB",
             Self::DataMib => "Data MiB",
+            Self::OpenFiles => "Open files",
             Self::LogicalBytesPerCall => "Record B/call",
             Self::DiskBytesPerCall => "Disk B/call",
             Self::DirtiedBytesPerCall => "Dirtied B/call",

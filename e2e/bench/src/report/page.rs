@@ -1,13 +1,15 @@
-//! Writes results into the marked sections of `performance.md`, and draws its chart.
+//! Writes the results of one build into the marked sections of `performance.md`, and draws its chart.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
 use super::targets::{Check, LINES, PEERS};
-use super::{Report, Results, chart, tables};
+use super::{Measurement, Results, chart, tables};
 use crate::benchmarks::{Name, density, latency, notes};
 use crate::options::spelling;
+use crate::systems::System;
 
 /// The directory of the published results.
 pub const DIRECTORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/benchmarks");
@@ -17,15 +19,22 @@ const JSON: &str = "performance.json";
 const PAGE: &str = "performance.md";
 const CHART: &str = "performance.svg";
 
-/// Records `new` and updates its sections of the pages. The other sections stay as they are.
+/// A peer must be better by this factor to count, because results vary between rounds.
+const LOSS_FACTOR: f64 = 1.1;
+
+/// Records `new`, and rewrites the page. Earlier results stay if their build and machine are the same.
 pub fn publish(directory: &Path, new: Results) -> Result<()> {
-    update(directory, &new)?;
     let mut results = recorded(directory)?;
+    results.retain(|_, old| {
+        let mut reports = new.values();
+        reports.all(|report| (&report.build, &report.machine) == (&old.build, &old.machine))
+    });
     results.extend(new);
-    write(directory, JSON, &serde_json::to_string_pretty(&results)?)
+    write(directory, JSON, &serde_json::to_string_pretty(&results)?)?;
+    update(directory, &results)
 }
 
-/// Updates the pages from the recorded results.
+/// Rewrites the page from the recorded results.
 pub fn render(directory: &Path) -> Result<()> {
     let results = recorded(directory)?;
     ensure!(
@@ -44,62 +53,123 @@ fn recorded(directory: &Path) -> Result<Results> {
 }
 
 fn update(directory: &Path, results: &Results) -> Result<()> {
-    let mut page = read(directory, PAGE)?;
-    for (name, report) in results {
-        let all = &report.measurements;
-        match name {
-            Name::Budgets => continue,
-            Name::Garden => {
-                crate::garden::report::publish(directory, report)?;
-                continue;
+    let figures = |name| {
+        results
+            .get(&name)
+            .map_or(&[][..], |report| &report.measurements)
+    };
+    let (mut others, mut losses) = (Vec::new(), Vec::new());
+    for (&name, report) in results.iter().filter(|(name, _)| name.is_published()) {
+        let is_headline = matches!(name, Name::Notes | Name::Latency | Name::Table);
+        for check in
+            comparisons(name, &report.measurements).unwrap_or_else(|| report.checks.clone())
+        {
+            if is_loss(&check) {
+                losses.push((name, check));
+            } else if !is_headline {
+                others.push((name, check));
             }
-            Name::Notes => replace(&mut page, "end users", &notes::comparison(all))?,
-            Name::Latency => {
-                replace(&mut page, "arrivals", &latency::comparison(all))?;
-                replace(&mut page, "latency losses", &losses(latency::parity(all)))?;
-            }
-            Name::Table => {
-                let parity = LINES.iter().flat_map(|line| {
-                    let peers = PEERS.iter();
-                    peers.flat_map(move |peer| line.compare(all, (1.0, &[*peer]), false))
-                });
-                replace(&mut page, "comparison", &tables::comparison(all))?;
-                replace(&mut page, "table losses", &losses(parity))?;
-                write(directory, CHART, &chart::render(all))?;
-            }
-            Name::Density => replace(&mut page, "density losses", &losses(density::parity(all)))?,
-            _ => {}
         }
-        replace(&mut page, &spelling(name), &section(report))?;
     }
+    losses.sort_by(|(_, a), (_, b)| deficit(b).total_cmp(&deficit(a)));
+    let soak = tables::detail_rows(figures(Name::Soak));
+    let sections = [
+        ("provenance", provenance(results)),
+        ("end users", notes::comparison(figures(Name::Notes))),
+        ("arrivals", latency::comparison(figures(Name::Latency))),
+        ("comparison", tables::comparison(figures(Name::Table))),
+        ("soak", tables::table(&soak, 2)),
+        ("others", summary(&others)),
+        ("losses", summary(&losses)),
+    ];
+    let mut page = read(directory, PAGE)?;
+    for (name, text) in sections {
+        let text = if text.is_empty() {
+            "No figures for this build.\n\n"
+        } else {
+            &text
+        };
+        replace(&mut page, name, text)?;
+    }
+    write(directory, CHART, &chart::render(figures(Name::Table)))?;
     write(directory, PAGE, &page)
 }
 
-/// The text of a published file.
-pub fn read(directory: &Path, file: &str) -> Result<String> {
+/// The ratios to each peer, for the benchmarks whose targets leave some out.
+fn comparisons(name: Name, all: &[Measurement]) -> Option<Vec<Check>> {
+    let of_table = LINES.iter().flat_map(|line| {
+        let peers = PEERS.iter();
+        peers.flat_map(move |peer| line.compare(all, (1.0, &[*peer]), false))
+    });
+    match name {
+        Name::Notes => Some(notes::parity(all)),
+        Name::Latency => Some(latency::parity(all)),
+        Name::Table => Some(of_table.collect()),
+        Name::Density => Some(density::parity(all)),
+        _ => None,
+    }
+}
+
+/// How many times better the denominator is.
+fn deficit(check: &Check) -> f64 {
+    let ratio = check.value.unwrap_or(1.0);
+    if check.at_least { ratio.recip() } else { ratio }
+}
+
+fn is_loss(check: &Check) -> bool {
+    let peers = [System::Postgres, System::Etcd, System::Redis].map(System::name);
+    let reference = check.relative_to.as_deref().unwrap_or_default();
+    peers.contains(&reference) && deficit(check) > LOSS_FACTOR
+}
+
+fn summary(checks: &[(Name, Check)]) -> String {
+    let mut rows = vec![["Benchmark", "Figure", "Result"].map(String::from).to_vec()];
+    for (name, check) in checks.iter().filter(|(_, check)| check.value.is_some()) {
+        let title = match check.system.strip_prefix("Flower ") {
+            Some(protocol) => format!("{}, {protocol}", check.title),
+            None => check.title.clone(),
+        };
+        rows.push(vec![spelling(name), title, check.figure() + &check.unit()]);
+    }
+    tables::table(&rows, 3)
+}
+
+fn provenance(results: &Results) -> String {
+    let Some(last) = results.values().max_by_key(|report| &report.date) else {
+        return String::new();
+    };
+    let versions = results.values().flat_map(|report| &report.versions);
+    let versions = Vec::from_iter(versions.map(String::as_str).collect::<BTreeSet<_>>());
+    let mut text = format!(
+        "Measured by {} on {}: {}. The SHA-256 of `flower` starts with `{}`.\n",
+        last.date,
+        last.machine,
+        versions.join(", "),
+        last.build
+    );
+    for report in results
+        .values()
+        .filter(|report| report.command.contains(" --"))
+    {
+        text += &format!("One run was `{}`.\n", report.command);
+    }
+    text + "\n"
+}
+
+fn read(directory: &Path, file: &str) -> Result<String> {
     std::fs::read_to_string(directory.join(file))
         .with_context(|| format!("cannot read {file} in {}", directory.display()))
 }
 
-/// Replaces a published file.
-pub fn write(directory: &Path, file: &str, contents: &str) -> Result<()> {
+fn write(directory: &Path, file: &str, contents: &str) -> Result<()> {
     std::fs::write(directory.join(file), contents)
         .with_context(|| format!("cannot write {file} in {}", directory.display()))
 }
 
-/// A benchmark's summary, figures and provenance.
-pub fn section(report: &Report) -> String {
-    tables::summary(&report.checks)
-        + &tables::details(&report.measurements)
-        + &tables::provenance(report)
-}
-
 /// Replaces the text between the markers for `name`.
-pub fn replace(page: &mut String, name: &str, text: &str) -> Result<()> {
-    let (begin, end) = (
-        format!("<!-- begin {name} -->"),
-        format!("<!-- end {name} -->"),
-    );
+fn replace(page: &mut String, name: &str, text: &str) -> Result<()> {
+    let begin = format!("<!-- begin {name} -->");
+    let end = format!("<!-- end {name} -->");
     let missing = || format!("the page must contain {begin} and {end}");
     let from = page.find(&begin).with_context(missing)? + begin.len();
     let to = from + page[from..].find(&end).with_context(missing)?;
@@ -107,84 +177,69 @@ pub fn replace(page: &mut String, name: &str, text: &str) -> Result<()> {
     Ok(())
 }
 
-/// One list item for each comparison that a peer wins over at least one protocol.
-fn losses(parity: impl IntoIterator<Item = Check>) -> String {
-    let measured: Vec<_> = parity.into_iter().filter(|c| c.value.is_some()).collect();
-    let mut items = String::new();
-    for protocols in measured.chunk_by(|a, b| a.title == b.title && a.relative_to == b.relative_to)
-    {
-        if let Some(check) = protocols.iter().find(|check| !check.met()) {
-            let figures: Vec<_> = protocols.iter().map(Check::figure).collect();
-            items += &format!(
-                "- {}: {}{}\n",
-                check.title,
-                figures.join(" / "),
-                check.unit()
-            );
-        }
-    }
-    match items.is_empty() {
-        true => "None.\n\n".into(),
-        false => items + "\n",
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::report::{Measurement, Metric};
+    use crate::report::{Metric, Report};
 
-    #[test]
-    fn the_page_has_a_section_for_every_benchmark() -> Result<()> {
+    fn table(build: &str) -> Results {
+        let rate =
+            |system, value| Measurement::single("write", system, Metric::CallsPerSecond, value);
+        let report = Report {
+            build: build.into(),
+            measurements: vec![
+                rate("Flower h2c", 3000.0),
+                rate("PostgreSQL", 4000.0),
+                rate("etcd", 3100.0),
+            ],
+            ..Report::default()
+        };
+        [(Name::Table, report)].into()
+    }
+
+    fn search(build: &str) -> Results {
+        let time =
+            |title, value| Check::at_most(title, Some(value), 1.0).times("PostgreSQL", Some(1.0));
+        let report = Report {
+            build: build.into(),
+            checks: vec![time("Rare word", 0.5), time("Two words", 4.0)],
+            ..Report::default()
+        };
+        [(Name::Search, report)].into()
+    }
+
+    fn published(runs: [Results; 2]) -> Result<String> {
         let directory = tempfile::tempdir()?;
         let path = directory.path();
         std::fs::copy(Path::new(DIRECTORY).join(PAGE), path.join(PAGE))?;
         assert!(render(path).is_err(), "nothing is recorded yet");
-        let names = Name::defaults().chain([Name::Scale]);
-        let names = names.filter(|name| *name != Name::Garden);
-        publish(path, names.map(|name| (name, Report::default())).collect())?;
-        assert!(!read(path, PAGE)?.contains("GiB of memory, Linux"));
-        render(path)
+        runs.into_iter()
+            .try_for_each(|results| publish(path, results))?;
+        Ok(Vec::from_iter(read(path, PAGE)?.split_whitespace()).join(" "))
     }
 
     #[test]
-    fn publishing_in_parts_keeps_earlier_results_and_lists_losses() -> Result<()> {
-        let directory = tempfile::tempdir()?;
-        let path = directory.path();
-        std::fs::copy(Path::new(DIRECTORY).join(PAGE), path.join(PAGE))?;
-        let density = |page: &str| page.split("density -->").nth(1).map(String::from);
-        let before = density(&read(path, PAGE)?);
-        let rate =
-            |system, value| Measurement::single("write", system, Metric::CallsPerSecond, value);
-        let table = vec![
-            rate("Flower h2c", 3000.0),
-            rate("PostgreSQL", 4000.0),
-            rate("etcd", 1000.0),
-        ];
-        let watches = vec![Measurement::single(
-            "7 watches",
-            "Flower",
-            Metric::P50Ms,
-            2.0,
-        )];
-        for (name, measurements) in [(Name::Table, table), (Name::Watches, watches)] {
-            publish(
-                path,
-                [(
-                    name,
-                    Report {
-                        measurements,
-                        ..Report::default()
-                    },
-                )]
-                .into(),
-            )?;
-        }
-        let page = std::fs::read_to_string(path.join(PAGE))?;
-        assert!(page.contains("losses -->\n\n- Writes/s: 0.75 × PostgreSQL\n\n"));
-        assert!(before.is_some() && density(&page) == before);
-        assert!(page.contains("| 7 watches"));
-        assert!(std::fs::read_to_string(path.join(CHART))?.contains(">4,000<"));
+    fn losses_are_listed_once_and_by_size() -> Result<()> {
+        let page = published([table("a"), search("a")])?;
+        let losses = "| search | Two words | 4 × PostgreSQL | \
+                      | table | Writes/s, h2c | 0.75 × PostgreSQL | <!-- end losses";
+        assert!(page.contains(losses), "{page}");
+        assert!(page.contains("| search | Rare word | 0.5 × PostgreSQL | <!-- end others"));
+        Ok(())
+    }
+
+    #[test]
+    fn the_page_never_mixes_builds() -> Result<()> {
+        let page = published([table("a"), search("b")])?;
+        assert!(page.contains("Two words") && !page.contains("| 4,000 |"));
+        Ok(())
+    }
+
+    #[test]
+    fn the_page_is_short() -> Result<()> {
+        let page = read(DIRECTORY.as_ref(), PAGE)?;
+        let is_word = |word: &&str| word.contains(char::is_alphanumeric);
+        assert!(page.split_whitespace().filter(is_word).count() <= 2_000);
         Ok(())
     }
 }

@@ -93,23 +93,6 @@ pub fn detail_rows(section: &[Measurement]) -> Vec<Vec<String>> {
     rows
 }
 
-/// The figures and ratios behind the targets, without their limits. Two protocols share a cell.
-pub fn summary(all: &[Check]) -> String {
-    let mut rows = vec![vec!["Summary".to_owned(), "Result".to_owned()]];
-    let same = |a: &Check, b: &Check| {
-        (&a.title, &a.relative_to, a.required) == (&b.title, &b.relative_to, b.required)
-    };
-    for check in all {
-        let protocols = all.iter().filter(|other| same(check, other));
-        let figures: Vec<_> = protocols.map(Check::figure).collect();
-        let row = vec![check.title.clone(), figures.join(" / ") + &check.unit()];
-        if !rows.contains(&row) {
-            rows.push(row);
-        }
-    }
-    table(&rows, 2)
-}
-
 /// The targets and their results. The results for two protocols share a cell.
 pub fn checks(all: &[Check]) -> String {
     table(&check_rows(all), 5)

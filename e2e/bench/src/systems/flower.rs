@@ -26,15 +26,36 @@ static PUT: LazyLock<Route> = LazyLock::new(|| mutation_route("put"));
 static GET: LazyLock<Route> = LazyLock::new(|| query_route("get", "local"));
 static GET_FRESH: LazyLock<Route> = LazyLock::new(|| query_route("get", "fresh"));
 
-pub(super) fn mutation_route(name: &str) -> Route {
-    Route::new(Method::POST, &format!("/v1/p/_/m/{name}"), &[JSON])
+/// A route for JSON, with a bearer token and a read class if they are given.
+pub fn route(method: Method, path: &str, token: Option<&str>, read: Option<&str>) -> Route {
+    let bearer = token.map(|token| format!("Bearer {}", token.trim()));
+    let mut headers = vec![JSON];
+    headers.extend(bearer.as_deref().map(|bearer| ("authorization", bearer)));
+    headers.extend(read.map(|class| ("flower-read", class)));
+    Route::new(method, path, &headers)
 }
 
-pub(super) fn query_route(name: &str, class: &'static str) -> Route {
-    Route::new(
+/// The route to a resource of a partition, such as `q/get`.
+pub fn post_route(partition: &str, resource: &str, token: Option<&str>) -> Route {
+    route(
+        Method::POST,
+        &format!("/v1/p/{partition}/{resource}"),
+        token,
+        None,
+    )
+}
+
+pub(super) fn mutation_route(name: &str) -> Route {
+    post_route("_", &format!("m/{name}"), None)
+}
+
+/// The route to a query of the default partition.
+pub fn query_route(name: &str, class: &str) -> Route {
+    route(
         Method::POST,
         &format!("/v1/p/_/q/{name}"),
-        &[JSON, ("flower-read", class)],
+        None,
+        Some(class),
     )
 }
 
@@ -44,7 +65,8 @@ pub fn new_key() -> uuid::Uuid {
     uuid::Builder::from_unix_timestamp_millis(now, &rand::random()).into_uuid()
 }
 
-pub(super) async fn send_mutation(http: &mut Http, route: &Route, body: Bytes) -> Result<Bytes> {
+/// Sends a request with a new idempotency key.
+pub async fn send_mutation(http: &mut Http, route: &Route, body: Bytes) -> Result<Bytes> {
     let key = new_key();
     let mut text = uuid::Uuid::encode_buffer();
     http.send(route, Some(key.hyphenated().encode_lower(&mut text)), body)

@@ -12,13 +12,15 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{Client, Group, System, flower, postgres};
-use crate::host::{process, scratch};
+use crate::host::{cgroup::Cgroup, process, scratch};
 use crate::http::{Http, Protocol, Route, once};
 use crate::options::Options;
 use crate::workload::{Call, Operation};
-use issuer::{AUDIENCE, ISSUER, Issuer};
+pub use issuer::Issuer;
+use issuer::{AUDIENCE, ISSUER};
 
-const TENANTS: u32 = 20;
+/// The number of tenants.
+pub const TENANTS: u32 = 20;
 const USERS_PER_TENANT: u32 = 10;
 /// The partition in which the client token finds all keys.
 const SINGLE: &str = "single";
@@ -55,13 +57,7 @@ struct Caller {
 impl Caller {
     fn new(tenant: &str, user: Option<(String, String)>) -> Self {
         let (id, token) = user.unzip();
-        let bearer = token.map(|token| format!("Bearer {token}"));
-        let mut headers = vec![flower::JSON];
-        headers.extend(bearer.as_deref().map(|bearer| ("authorization", bearer)));
-        let route = |function| {
-            let path = format!("/v1/p/{tenant}/{function}");
-            Route::new(Method::POST, &path, &headers)
-        };
+        let route = |function| flower::post_route(tenant, function, token.as_deref());
         Self {
             id,
             tenant: tenant.into(),
@@ -81,7 +77,24 @@ pub struct Notes {
     users: Tenants,
 }
 
-fn tenant(index: u32) -> String {
+/// A configuration of Flower with the notes.
+pub struct Variant<'a> {
+    /// The entry module, which can import `./notes.js`.
+    pub application: &'a str,
+    /// Further environment variables.
+    pub settings: &'a [(&'a str, &'a str)],
+    /// One cgroup for each node, or none.
+    pub cgroups: &'a [Cgroup],
+}
+
+const PLAIN: Variant = Variant {
+    application: APPLICATION,
+    settings: &[("FLOWER_LIMIT_CALLER_RATE", "1000000")],
+    cgroups: &[],
+};
+
+/// The partition of a tenant.
+pub fn tenant(index: u32) -> String {
     format!("tenant-{index}")
 }
 
@@ -98,7 +111,7 @@ impl Notes {
             .map(|at| (0..USERS_PER_TENANT).map(|n| user(at, n)).collect())
             .collect::<Result<_>>()?;
         let group = match system {
-            System::Flower => start_flower(options, &issuer, keys).await?,
+            System::Flower => start_flower(options, &PLAIN, &issuer, keys).await?,
             _ => start_postgres(options, keys).await?,
         };
         Ok(Self { group, users })
@@ -128,20 +141,29 @@ impl Notes {
     }
 }
 
-async fn start_flower(options: &Options, issuer: &Issuer, keys: u32) -> Result<Group> {
+/// Starts three nodes that accept the tokens of `issuer`, and loads `keys` notes.
+pub async fn start_flower(
+    options: &Options,
+    variant: &Variant<'_>,
+    issuer: &Issuer,
+    keys: u32,
+) -> Result<Group> {
     let project = scratch(&options.data_dir)?;
     let mut setup = flower::Setup::new(options, APPLICATION)?;
     let key_file = project.path().join("key.json");
     std::fs::write(&key_file, issuer.jwk())?;
     let key_file = key_file.to_string_lossy();
-    let settings = [
+    let mut settings = vec![
         ("FLOWER_JWT_ISSUER", ISSUER),
         ("FLOWER_JWT_AUDIENCE", AUDIENCE),
         ("FLOWER_JWT_KEYS_FILE", &*key_file),
-        ("FLOWER_LIMIT_CALLER_RATE", "1000000"),
     ];
+    settings.extend(variant.settings);
     setup.settings = &settings;
+    setup.cgroups = variant.cgroups;
     let mut group = setup.form().await?;
+    std::fs::write(project.path().join("notes.js"), APPLICATION)?;
+    std::fs::write(project.path().join("app.js"), variant.application)?;
     deploy(options, project.path(), group.admin_ports[0])?;
     for at in 0..TENANTS {
         let keys: Vec<_> = (at..keys).step_by(TENANTS as usize).collect();
@@ -157,7 +179,6 @@ fn deploy(options: &Options, project: &Path, port: u16) -> Result<()> {
     let packages = process::output(&mut Command::new(INSTALL))?;
     let modules = Path::new(packages.trim()).join("node_modules");
     std::os::unix::fs::symlink(modules, project.join("node_modules"))?;
-    std::fs::write(project.join("app.js"), APPLICATION)?;
     let mut command = process::command(&options.flower()?);
     command
         .arg("deploy")
@@ -172,8 +193,7 @@ async fn create(group: &Group, name: &str, keys: &[u32]) -> Result<()> {
     let path = "/v1/admin/partitions";
     once(group.admin_ports[leader], Method::POST, path, body).await?;
     let mut http = Http::connect(group.ports[leader], Protocol::Http1).await?;
-    let path = format!("/v1/p/{name}/m/fill");
-    let route = Route::new(Method::POST, &path, &[flower::JSON]);
+    let route = flower::post_route(name, "m/fill", None);
     for keys in keys.chunks(1_000) {
         let args = json!({ "keys": keys }).to_string();
         flower::send_mutation(&mut http, &route, args.into()).await?;
@@ -212,6 +232,15 @@ struct Note<'a> {
 }
 
 impl Editor {
+    /// A client of Flower whose calls all come from one user.
+    pub fn of_user(http: Http, tenant_index: u32, id: String, token: String) -> Self {
+        let caller = Caller::new(&tenant(tenant_index), Some((id, token)));
+        Self {
+            connection: Connection::Flower(http),
+            tenants: Arc::new([vec![caller]]),
+        }
+    }
+
     /// Its connection, if that is to PostgreSQL.
     pub fn session(&mut self) -> Option<&mut postgres::Session> {
         match &mut self.connection {

@@ -77,7 +77,8 @@ async fn revisions(port: u16) -> Result<(u64, u64)> {
     both.with_context(|| format!("the leader reports no recoverable window: {backup}"))
 }
 
-async fn archived(group: &Group) -> Result<()> {
+/// Waits until every write can be restored.
+pub async fn archived(group: &Group) -> Result<()> {
     let port = group.admin_ports[group.leader().await?];
     let complete = async || {
         let (applied, archived) = revisions(port).await?;

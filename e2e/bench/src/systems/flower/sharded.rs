@@ -1,10 +1,9 @@
 //! The key-value application with its keys divided among partitions.
 
 use anyhow::Result;
-use http::Method;
 use serde_json::json;
 
-use super::{JSON, call_at, request, send_mutation};
+use super::{call_at, post_route, request, send_mutation};
 use crate::http::{Http, Route};
 use crate::workload::{Call, Operation};
 
@@ -21,13 +20,7 @@ pub struct Shard {
 impl Shard {
     /// A shard in `partition`.
     pub fn new(partition: &str) -> Self {
-        let route = |function| {
-            Route::new(
-                Method::POST,
-                &format!("/v1/p/{partition}/{function}"),
-                &[JSON],
-            )
-        };
+        let route = |function| post_route(partition, function, None);
         Self {
             fill: route("m/fill"),
             put: route("m/put"),

@@ -1,0 +1,207 @@
+//! Visits of end users. Each has a new identity, token, connection and watch.
+
+use std::cell::{Cell, RefCell};
+use std::convert::Infallible;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail, ensure};
+use bytes::Bytes;
+use http::Method;
+use serde_json::{Value, json};
+
+use crate::host::TIMEOUT;
+use crate::http::{Http, Route, http2};
+use crate::load::Latencies;
+use crate::report::{Metric, Values};
+use crate::systems::flower;
+use crate::systems::notes::{self, Editor, Issuer, TENANTS};
+use crate::workload::{Call, Operation};
+
+const UPLOAD_BYTES: usize = 64 << 10;
+/// The mean time between a user's calls.
+const THINK_TIME: Duration = Duration::from_secs(1);
+
+/// The source of the visits.
+pub struct Visits<'a> {
+    ports: &'a [u16],
+    issuer: &'a Issuer,
+    keys: u32,
+    /// The longest visit, and the lifetime of an upload.
+    minute: Duration,
+    started: Cell<u32>,
+    scheduled_jobs: Cell<u64>,
+}
+
+#[derive(Default)]
+struct Tally {
+    latencies: Latencies,
+    calls: u32,
+    failed: u32,
+}
+
+struct Visitor {
+    tenant: u32,
+    token: String,
+    /// The note that the visitor watches and edits.
+    note: u32,
+    connection: http2::Connection,
+    editor: Editor,
+}
+
+impl<'a> Visits<'a> {
+    /// Visits to the nodes at `ports`, which hold `keys` notes.
+    pub fn new(ports: &'a [u16], issuer: &'a Issuer, keys: u32, minute: Duration) -> Self {
+        Self {
+            ports,
+            issuer,
+            keys,
+            minute,
+            started: Cell::new(0),
+            scheduled_jobs: Cell::new(0),
+        }
+    }
+
+    /// The jobs that all visits have scheduled.
+    pub fn scheduled_jobs(&self) -> u64 {
+        self.scheduled_jobs.get()
+    }
+
+    /// Keeps `users` visits going for `duration`, and returns the figures of their calls.
+    pub async fn run(&self, users: u32, duration: Duration) -> Values {
+        if users == 0 {
+            return Values::new();
+        }
+        let (end, tally) = (Instant::now() + duration, RefCell::<Tally>::default());
+        let user = async || {
+            tokio::time::sleep(self.minute.mul_f64(rand::random_range(0.0..0.1))).await;
+            while Instant::now() < end {
+                let until = end.min(Instant::now() + self.minute.mul_f64(rand::random()));
+                let visit = tokio::time::timeout(self.minute + TIMEOUT, self.visit(until, &tally));
+                if let Err(error) = visit.await.context("a call did not return").flatten() {
+                    tally.borrow_mut().fail(&error);
+                    tokio::time::sleep(THINK_TIME).await;
+                }
+            }
+        };
+        futures::future::join_all((0..users).map(|_| user())).await;
+        let tally = tally.into_inner();
+        let mut values = tally.latencies.values();
+        let rate = f64::from(tally.calls) / duration.as_secs_f64();
+        values.insert(Metric::CallsPerSecond, rate);
+        values.insert(Metric::Failed, tally.failed.into());
+        values
+    }
+
+    async fn visit(&self, until: Instant, tally: &RefCell<Tally>) -> Result<()> {
+        let number = self.started.replace(self.started.get() + 1);
+        let (id, tenant) = (format!("visitor-{number}"), number % TENANTS);
+        let token = self.issuer.token(&id, &notes::tenant(tenant))?;
+        let port = self.ports[number as usize % self.ports.len()];
+        let connection = http2::Connection::open(port).await?;
+        let mut visitor = Visitor {
+            tenant,
+            token: token.clone(),
+            note: self.random_note(tenant),
+            editor: Editor::of_user(Http::H2c(connection.clone()), tenant, id, token),
+            connection,
+        };
+        let updates = visitor.watch().await?;
+        let calls = async {
+            loop {
+                let next = Instant::now() + THINK_TIME.mul_f64(rand::random_range(0.0..2.0));
+                tokio::time::sleep_until(next.min(until).into()).await;
+                if next >= until {
+                    return Ok(());
+                }
+                self.call(&mut visitor).await?;
+                tally.borrow_mut().add(next.elapsed());
+            }
+        };
+        tokio::select! {
+            result = calls => result,
+            Err(error) = follow(updates) => Err(error),
+        }
+    }
+
+    fn random_note(&self, tenant: u32) -> u32 {
+        rand::random_range(0..self.keys / TENANTS) * TENANTS + tenant
+    }
+
+    async fn call(&self, visitor: &mut Visitor) -> Result<()> {
+        match rand::random_range(0..100) {
+            0..70 => {
+                let read = Call::new(Operation::Read, self.random_note(visitor.tenant));
+                visitor.editor.call(&read).await
+            }
+            70..96 => {
+                let write = Call::new(Operation::Write, visitor.note);
+                visitor.editor.call(&write).await
+            }
+            96..99 => {
+                visitor.post("m/remind", "{}".into()).await?;
+                self.scheduled_jobs.update(|count| count + 1);
+                Ok(())
+            }
+            _ => visitor.upload(self.minute).await,
+        }
+    }
+}
+
+impl Visitor {
+    fn route(&self, method: Method, path: &str) -> Route {
+        let path = format!("/v1/p/{}/{path}", notes::tenant(self.tenant));
+        flower::route(method, &path, Some(&self.token), None)
+    }
+
+    async fn post(&self, path: &str, body: Bytes) -> Result<Bytes> {
+        let mut http = Http::H2c(self.connection.clone());
+        flower::send_mutation(&mut http, &self.route(Method::POST, path), body).await
+    }
+
+    async fn watch(&mut self) -> Result<h2::RecvStream> {
+        let args = json!({ "k": Call::new(Operation::Read, self.note).key, "n": 0 });
+        let body = json!({ "queries": [{ "name": "get", "args": args }] }).to_string();
+        let route = self.route(Method::POST, "watch");
+        let response = self.connection.start(&route, None, body.into()).await?;
+        let status = response.status();
+        ensure!(status.is_success(), "a watch was refused with {status}");
+        Ok(response.into_body())
+    }
+
+    /// Uploads a file that expires after `lifetime`, and downloads it.
+    async fn upload(&self, lifetime: Duration) -> Result<()> {
+        let bytes: Bytes = rand::random_iter::<u8>().take(UPLOAD_BYTES).collect();
+        let expiry = (jiff::Timestamp::now() + lifetime).as_millisecond();
+        let path = format!("files/attachments?name=a&fields=%7B%22expiresAt%22:{expiry}%7D");
+        let row: Value = serde_json::from_slice(&self.post(&path, bytes.clone()).await?)?;
+        let id = row["id"].as_str().context("the upload has no id")?;
+        let route = self.route(Method::GET, &format!("files/attachments/{id}"));
+        let mut http = Http::H2c(self.connection.clone());
+        let downloaded = http.send(&route, None, Bytes::new()).await?;
+        ensure!(downloaded == bytes, "file {id} has other bytes");
+        Ok(())
+    }
+}
+
+/// Reads a watch until it fails.
+async fn follow(mut updates: h2::RecvStream) -> Result<Infallible> {
+    while let Some(chunk) = http2::chunk(&mut updates).await? {
+        let text = String::from_utf8_lossy(&chunk);
+        ensure!(!text.contains("event: error"), "a watch failed: {text}");
+    }
+    bail!("a watch ended")
+}
+
+impl Tally {
+    fn add(&mut self, latency: Duration) {
+        self.calls += 1;
+        self.latencies.record(latency);
+    }
+
+    fn fail(&mut self, error: &anyhow::Error) {
+        self.failed += 1;
+        if self.failed == 1 {
+            eprintln!("warning: a visit failed: {error:#}");
+        }
+    }
+}
