@@ -20,24 +20,30 @@ RUN --mount=type=cache,id=flower-registry-${TARGETARCH},target=/usr/local/cargo/
     fi \
     && cargo build --locked --release --config .cargo/release.toml "$@" ${CARGO_ARGS} \
         --bins -p flower-node -p flower-operator \
-    && install -D --strip -t /out target/release/flower target/release/flower-operator
+    && install -D --strip -t /out target/release/flower target/release/flower-operator \
+    && e2e/packaging/licences flower-node >/out/flower.txt \
+    && e2e/packaging/licences flower-operator >/out/flower-operator.txt
 
 FROM ${RUNTIME_IMAGE} AS runtime
 LABEL org.opencontainers.image.version="0.3.0" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.url="https://flowerdb.dev"
 RUN install -d -o 65532 -g 65532 /var/lib/flower
+COPY LICENSE /usr/share/doc/flower/
 USER 65532:65532
 
 FROM runtime AS flower-operator
 LABEL org.opencontainers.image.title="Flower operator"
 COPY --from=build /out/flower-operator /usr/bin/flower-operator
+COPY --from=build /out/flower-operator.txt /usr/share/doc/flower/THIRD-PARTY-LICENSES.txt
 ENTRYPOINT ["/usr/bin/flower-operator"]
 
 FROM runtime AS flower
 LABEL org.opencontainers.image.title="Flower"
 # The public CAs, for backup stores behind HTTPS.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /usr/share/doc/ca-certificates/copyright /usr/share/doc/ca-certificates/
 COPY --from=build /out/flower /usr/bin/flower
+COPY --from=build /out/flower.txt /usr/share/doc/flower/THIRD-PARTY-LICENSES.txt
 EXPOSE 7700 7701 7702
 ENTRYPOINT ["/usr/bin/flower"]

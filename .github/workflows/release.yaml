@@ -23,8 +23,10 @@ jobs:
         with:
           node-version: 20
       - run: rustup toolchain install && rustup component add llvm-tools
-      - name: Check that the tag names the version
-        run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid flower-node | sed 's/.*[#@]//')"
+      - name: Check that the tag names the version, and that the changelog has it
+        run: test "$GITHUB_REF_NAME" = "v$(cargo pkgid flower-node | sed 's/.*[#@]//')" && grep -qx "## ${GITHUB_REF_NAME#v}" CHANGELOG.md
+      - uses: sigstore/cosign-installer@v4.0.0
+      - uses: imjasonh/setup-crane@v0.4
       # The training runs of the optimization profile and the local Kubernetes need root.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e dist
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" cargo e2e test --require-kubernetes --dist target/dist release-
@@ -33,16 +35,43 @@ jobs:
           name: dist
           path: target/dist
 
-  draft:
+  publish:
     needs: build
     runs-on: ubuntu-24.04
+    environment: release
     permissions:
       contents: write
+      packages: write
+      # For keyless signatures.
+      id-token: write
     steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
           name: dist
-      - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --generate-notes ./*
+          path: target/dist
+      - uses: sigstore/cosign-installer@v4.0.0
+      - uses: imjasonh/setup-crane@v0.4
+      - uses: azure/setup-helm@v4
+        with:
+          version: v3.20.2
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+          registry-url: https://registry.npmjs.org
+      - name: Push and sign the images, the charts and the npm packages
+        run: |
+          crane auth login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          e2e/packaging/publish target/dist "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
         env:
           GH_TOKEN: ${{ github.token }}
-          GH_REPO: ${{ github.repository }}
+          NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}
+      - name: Draft the release with this version's section of the changelog
+        run: |
+          awk -v version="${GITHUB_REF_NAME#v}" '$1 == "##" { found = $2 == version; next } found' CHANGELOG.md |
+            sed "s,](docs/,]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/docs/,g" >notes.md
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes-file notes.md target/dist/*
+        env:
+          GH_TOKEN: ${{ github.token }}

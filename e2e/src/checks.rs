@@ -176,6 +176,20 @@ pub async fn release_files(context: &Context) -> Result<String> {
     Ok(printed.trim().to_owned())
 }
 
+/// Publishes a release to registries on loopback, and verifies it.
+pub async fn release_registries(context: &Context) -> Result<String> {
+    let release = context.release().await?;
+    programs::build_if(|program| program == "helm").await?;
+    let helm = programs::path("helm")?;
+    let folders = std::env::var_os("PATH").unwrap_or_default();
+    let folders = std::env::split_paths(&folders).chain(helm.parent().map(Path::to_owned));
+    let mut script = Command::new(root().join("e2e/packaging/registries"));
+    script
+        .arg(release)
+        .env("PATH", std::env::join_paths(folders)?);
+    Ok(output(script, None).await?.trim().to_owned())
+}
+
 /// Checks that `down` leaves nothing behind.
 pub async fn leftovers(context: &Context) -> Result<String> {
     kubernetes_programs(context).await?;

@@ -10,7 +10,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use crate::deploy::{CRDS, OPERATOR, OPERATOR_NAMESPACE, helm};
-use crate::flavor::{Flavor, check_hooks};
+use crate::flavor::{Flavor, RELEASED_PACKAGES, check_hooks};
 use crate::image::{self, IMAGES, architecture};
 use crate::paths::{Paths, root, target};
 use crate::programs;
@@ -26,8 +26,7 @@ const CHECKSUMS: &str = "SHA256SUMS";
 
 const BINARIES: [&str; 3] = ["flower", "flower-operator", "kubectl-flower"];
 /// Other files in the archive of binaries, and their sources.
-const EXTRAS: [(&str, &str); 4] = [
-    ("LICENSE", "LICENSE"),
+const EXTRAS: [(&str, &str); 3] = [
     ("examples/counter.js", "docs/examples/counter.js"),
     ("examples/orders.js", "docs/examples/orders.js"),
     ("examples/orders.yaml", "docs/examples/orders.yaml"),
@@ -187,6 +186,10 @@ async fn pack_binaries(binaries: &Path, out: &Path) -> Result<()> {
     }
     for (name, source) in EXTRAS {
         add(name, 0o644, &std::fs::read(root().join(source))?)?;
+    }
+    let packages = RELEASED_PACKAGES.map(|flag| flag.trim_start_matches("--package="));
+    for (name, content) in crate::licences::of_packages(&packages).await? {
+        add(&name, 0o644, &content)?;
     }
     archive.into_inner()?.finish()?;
     Ok(())

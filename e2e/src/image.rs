@@ -23,6 +23,8 @@ const ROOT_CAS: &str = "/etc/ssl/certs/ca-certificates.crt";
 pub struct Image {
     /// The name of the image and of its binary.
     pub name: &'static str,
+    /// The Cargo package of its binary.
+    package: &'static str,
     title: &'static str,
     description: &'static str,
 }
@@ -31,11 +33,13 @@ pub struct Image {
 pub const IMAGES: [Image; 2] = [
     Image {
         name: "flower",
+        package: "flower-node",
         title: "Flower",
         description: "A replicated application database",
     },
     Image {
         name: "flower-operator",
+        package: "flower-operator",
         title: "Flower operator",
         description: "Runs Flower clusters on Kubernetes",
     },
@@ -104,6 +108,12 @@ impl Image {
         let mut own = Layer::default();
         let entry = format!("/usr/bin/{}", self.name);
         own.file(&entry, stripped(binary).await?, 0o755);
+        // Only releases are distributed.
+        if tag == Flavor::Release.image(self.name) {
+            for (path, content) in crate::licences::of_image(self.package).await? {
+                own.file(&path, content, 0o644);
+            }
+        }
 
         let labels = json!({
             "org.opencontainers.image.title": self.title,

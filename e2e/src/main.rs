@@ -29,6 +29,7 @@ mod http;
 mod image;
 mod kube;
 mod leftovers;
+mod licences;
 mod net;
 mod parts;
 mod paths;

@@ -378,9 +378,12 @@ pub const ALL: &[Part] = &[
     },
     Part {
         name: "release",
-        checks: &[Check::function("release-files", |run| {
-            Box::pin(checks::release_files(run))
-        })],
+        checks: &[
+            Check::function("release-files", |run| Box::pin(checks::release_files(run))),
+            Check::function("release-registries", |run| {
+                Box::pin(checks::release_registries(run))
+            }),
+        ],
         exclusive: &[t::release::CHARTS, t::release::PLAIN],
         ..EMPTY
     },

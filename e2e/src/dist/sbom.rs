@@ -1,4 +1,4 @@
-//! The software bill of materials, in CycloneDX format: the crates that are linked into the
+//! The software bill of materials, in CycloneDX format: the libraries in the
 //! binaries, and the host's packages whose files are copied into the images.
 
 use std::collections::BTreeSet;
@@ -9,17 +9,16 @@ use serde_json::{Value, json};
 
 use crate::flavor::RELEASED_PACKAGES;
 use crate::host::on_path;
+use crate::licences::SYSTEM_PACKAGES;
 use crate::paths::root;
 use crate::progress::note;
 use crate::run::{run, run_in};
 use crate::version::VERSION;
 
-/// The Debian packages of the images' shared libraries and CA certificates.
-const SYSTEM_PACKAGES: [&str; 3] = ["ca-certificates", "libc6", "libgcc-s1"];
-
 /// Writes the document. It has no timestamp, so that equal builds give equal files.
 pub async fn write(file: &Path) -> Result<()> {
     let mut components = crates().await?;
+    components.push(streams_polyfill()?);
     components.extend(system_packages().await?);
     let document = json!({
         "bomFormat": "CycloneDX",
@@ -68,6 +67,22 @@ fn parse(line: &str) -> Option<(&str, &str, String)> {
     let licenses = columns.next().filter(|license| !license.is_empty())?;
     let licenses: Vec<_> = licenses.split('/').map(str::trim).collect();
     Some((name, version, licenses.join(" OR ")))
+}
+
+/// The vendored JavaScript library. A test compares it with the version in this manifest.
+fn streams_polyfill() -> Result<Value> {
+    let name = "web-streams-polyfill";
+    let manifest = std::fs::read(root().join("node/tests/npm/package.json"))?;
+    let manifest: Value = serde_json::from_slice(&manifest)?;
+    let version = manifest["dependencies"][name].as_str();
+    let version = version.with_context(|| format!("node/tests/npm/package.json lacks {name}"))?;
+    Ok(json!({
+        "type": "library",
+        "name": name,
+        "version": version,
+        "purl": format!("pkg:npm/{name}@{version}"),
+        "licenses": [{"expression": "MIT"}],
+    }))
 }
 
 async fn system_packages() -> Result<Vec<Value>> {
