@@ -232,9 +232,20 @@ impl Flower {
 
     /// The reports of all pods that respond, by pod name.
     pub async fn reports(&self) -> Result<BTreeMap<String, Report>> {
+        self.reports_of(self.pods().await?).await
+    }
+
+    /// Like [`Self::reports`], for the pods of every group.
+    pub async fn all_reports(&self) -> Result<BTreeMap<String, Report>> {
+        let label = format!("flowerdb.dev/cluster={}", self.name);
+        self.reports_of(self.fixture.list("Pod", &label).await?)
+            .await
+    }
+
+    async fn reports_of(&self, pods: Vec<Value>) -> Result<BTreeMap<String, Report>> {
         let token = self.token("admin").await?;
         let mut reports = BTreeMap::new();
-        for pod in self.pods().await? {
+        for pod in pods {
             let name = pod["metadata"]["name"].as_str().unwrap_or_default();
             let Some(address) = pod["status"]["podIP"].as_str() else {
                 continue;

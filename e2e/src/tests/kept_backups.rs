@@ -129,7 +129,7 @@ async fn expire(flower: &Flower, time: &str) -> Result<()> {
 async fn copied(flower: &Flower) -> Result<()> {
     flower.shows("/conditions", "\"Copied\"").await?;
     wait_for("both leaders have copied everything", LIMIT, || async {
-        let reports = flower.reports().await?;
+        let reports = flower.all_reports().await?;
         let backups = reports.values().filter_map(|one| one.backup.as_ref());
         let copies = backups.filter(|one| one.unarchived_ms == Some(0));
         let copies = copies.filter_map(|one| one.copy.as_ref());

@@ -130,9 +130,9 @@ async fn run(fixture: Fixture) -> Result<String> {
     west.ready(LIMIT).await?;
     tenant::relocate(&west, "acme", 1).await?;
     let (history, load) = (acme.finish().await?, load.finish().await?);
-    let reports = north.reports().await?;
+    let reports = north.all_reports().await?;
     ensure!(
-        reports.values().all(|one| one.identity.cluster.is_none()),
+        reports.len() == 2 && reports.values().all(|one| one.identity.cluster.is_none()),
         "two standbys were promoted"
     );
     sites.delete(&north).await?;
