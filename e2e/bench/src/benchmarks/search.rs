@@ -5,6 +5,7 @@ mod corpus;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use http::Method;
 use serde_json::json;
 
 use crate::host::usage;
