@@ -1,4 +1,4 @@
-//! The names and encodings of archived objects, as described in `docs/backup.md`.
+//! The names and encodings of archived objects, as described in `docs/backup/format.md`.
 
 use std::io::{BufRead, BufReader, Read, Write};
 
