@@ -72,6 +72,8 @@ pub const DEFAULT: Part = Part {
         }),
         Check::function("alert-rules", |_| Box::pin(charts::alert_rules())),
         Check::command("dashboards", "e2e/dashboards/check"),
+        Check::command("links", "node e2e/docs/check-links.mjs"),
+        Check::command("sdk-reference", "node e2e/docs/sdk-reference.mjs"),
     ],
     // Clippy locks the build folder, so it comes after the Rust tests have started.
     background: &[
@@ -354,6 +356,12 @@ pub const ALL: &[Part] = &[
             &[capacity::forecast::TEST],
         ],
         exclusive: &[capacity::catch_up::TEST, capacity::resize::SHRINK],
+        ..EMPTY
+    },
+    Part {
+        name: "docs",
+        checks: &[Check::command("site", "node e2e/docs/check-site.mjs")],
+        exclusive: &[t::tutorial::TEST],
         ..EMPTY
     },
     Part {

@@ -207,7 +207,8 @@ impl S3 {
     }
 }
 
-async fn find_weed() -> Result<PathBuf> {
+/// The path of SeaweedFS, which is installed from conda-forge if necessary.
+pub async fn find_weed() -> Result<PathBuf> {
     let prefix = program_cache().join("seaweedfs");
     let path = std::env::var_os("PATH").unwrap_or_default();
     let mut places = std::env::split_paths(&path)

@@ -77,6 +77,7 @@ pub mod tenant_restore;
 pub mod tenants;
 pub mod tls;
 pub mod tracker;
+pub mod tutorial;
 pub mod upgrade;
 pub mod volume_lost;
 pub mod volume_wiped;
